@@ -100,7 +100,11 @@ fn normalized(instance: &Instance) -> Value {
             "startDate": null, "endDate": null, "waitsFor": it.waits_for.iter().map(wait).collect::<Value>(),
         })
     };
-    let variable = |it: &Variable| json!({"name": it.name, "value": it.value, "scopeKey": it.scope_key, "isTruncated": it.is_truncated});
+    let variable = |it: &Variable| {
+        json!({
+            "name": it.name, "value": it.value, "scopeKey": it.scope_key, "isTruncated": it.is_truncated,
+        })
+    };
     json!({
         "processInstanceKey": instance.process_instance_key, "processDefinitionKey": instance.process_definition_key,
         "processDefinitionId": instance.bpmn_process_id, "processDefinitionVersion": instance.version,
@@ -147,7 +151,11 @@ fn wait_text(wait: &Wait) -> String {
         Wait::Job { job_key, job_type, state, timing, waits_for, .. } => {
             let state = match (state.as_str(), &timing.recurring_time_text) {
                 ("ACTIVATED", _) => {
-                    format!("activated by {} until {}", output::cell(&timing.worker), output::cell(&timing.deadline_text))
+                    format!(
+                        "activated by {} until {}",
+                        output::cell(&timing.worker),
+                        output::cell(&timing.deadline_text)
+                    )
                 }
                 ("ACTIVATABLE", _) => hold_text(waits_for.as_deref()).to_owned(),
                 (_, Some(time)) => {
@@ -181,7 +189,9 @@ mod tests {
         let message =
             json!({"type": "MESSAGE", "elementId": "e", "messageName": "paid", "correlationKey": "o-1"});
         assert_eq!(text(message), "message 'paid' with correlation key 'o-1'");
-        let mut job = json!({"type": "JOB", "jobKey": 7, "jobType": "pay", "jobKind": "BPMN_ELEMENT", "retries": 0, "state": "FAILED"});
+        let mut job = json!({
+            "type": "JOB", "jobKey": 7, "jobType": "pay", "jobKind": "BPMN_ELEMENT", "retries": 0, "state": "FAILED",
+        });
         assert_eq!(text(job.clone()), "job 7 of type 'pay' (failed)");
         (job["state"], job["worker"], job["deadline"], job["deadlineText"]) =
             ("ACTIVATED".into(), "w".into(), 1.into(), "T".into());

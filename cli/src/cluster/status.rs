@@ -35,7 +35,8 @@ pub fn run(connection: &Connection) -> Result<(), CliError> {
     }
     if !cluster.growing.is_empty() {
         output::line("\npartitions being added:");
-        table_of!(&cluster.growing, |it| "PARTITION": it.partition, "TOPIC": it.topic, "STAGE": it.stage, "WAITING FOR": it.lacks);
+        table_of!(&cluster.growing, |it| "PARTITION": it.partition, "TOPIC": it.topic,
+            "STAGE": it.stage, "WAITING FOR": it.lacks);
     }
     Ok(())
 }

@@ -235,7 +235,8 @@ impl BrokerShard {
                 )
             }
             None if self.view.candidate().is_some() => {
-                "this broker has not bootstrapped or joined a cluster yet; see /health for the reason".to_owned()
+                "this broker has not bootstrapped or joined a cluster yet; see /health for the reason"
+                    .to_owned()
             }
             None if partition_of(partition_id).is_some_and(|id| self.view.map().is_held(id)) => {
                 format!("partition {partition_id} has no leader, and is not open on this broker; see /health")

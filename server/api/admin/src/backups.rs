@@ -24,7 +24,8 @@ pub fn declare(routes: &mut Routes, coordinator: &Arc<Coordinator>) {
         let one = format!("{root}/{{id}}");
         routes.add_blocking(&format!("GET {root}"), Full(SystemRead), bind(coordinator, list), "List backups");
         routes.add_blocking(&format!("GET {one}"), Full(SystemRead), bind(coordinator, find), "Get the state of a backup");
-        add_change(routes, &format!("POST {root}"), Create, bind(coordinator, create), "Start a backup").accepts::<BackupRequest>();
+        add_change(routes, &format!("POST {root}"), Create, bind(coordinator, create), "Start a backup")
+            .accepts::<BackupRequest>();
         add_change(routes, &format!("DELETE {one}"), Delete, bind(coordinator, delete), "Delete a backup, if it exists");
     }
 }

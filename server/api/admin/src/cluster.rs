@@ -263,7 +263,8 @@ impl ClusterRoutes {
         add_change(routes, "POST /cluster/change", Update, bind(cluster, |it, request| respond(it.change(&body(request)?))),
             "Change the brokers, partitions, replication factors or preferred zones").accepts::<ChangeRequest>();
         let cancel = bind(cluster, |it, request| respond(it.cancel(&body(request)?)));
-        add_change(routes, "POST /cluster/change/cancel", Cancel, cancel, "Cancel an unfinished change").accepts::<CancelRequest>();
+        add_change(routes, "POST /cluster/change/cancel", Cancel, cancel, "Cancel an unfinished change")
+            .accepts::<CancelRequest>();
         routes.add_blocking("GET /actuator/cluster", Full(SystemRead), bind(cluster, |it, _| Ok(it.scaling_topology())),
             "Show the placement and the progress of a change");
         add_change(routes, "PATCH /actuator/cluster", Update, bind(cluster, |it, request| it.scale(request)),

@@ -202,5 +202,5 @@ pub fn declare_if_promoted(
         }
         Next::Done
     });
-    task.map_err(|error| BackupError::Local(format!("cannot start a thread: {error}")))
+    task.map_err(|error| BackupError::local(format!("cannot start a thread: {error}")))
 }

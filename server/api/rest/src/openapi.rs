@@ -171,7 +171,10 @@ pub(crate) fn document(routes: &[Route]) -> Value {
     let license = LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build();
     let info = InfoBuilder::new()
         .title("Tidemill")
-        .description(Some("The subset of the Camunda 8 Orchestration Cluster API that Tidemill implements, and its management API."))
+        .description(Some(
+            "The subset of the Camunda 8 Orchestration Cluster API that Tidemill implements, \
+            and its management API.",
+        ))
         .version(env!("CARGO_PKG_VERSION"))
         .license(Some(license));
     let described = || routes.iter().filter_map(|route| Some((route, route.description.as_ref()?)));

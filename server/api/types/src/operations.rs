@@ -9,7 +9,9 @@ use tidemill_core::{Omissible, responses};
 responses! {
     #![serde(default, rename_all = "camelCase")]
     TopicList { topics: Vec<TopicSummary> }
-    TopicSummary { name: String, partitions: Vec<PartitionId>, replication_factor: u32, tenant: String, placement: Option<String> }
+    TopicSummary {
+        name: String, partitions: Vec<PartitionId>, replication_factor: u32, tenant: String, placement: Option<String>,
+    }
     /// The counts are null if a partition is unavailable.
     TopicDeletion {
         #[serde(flatten)]

@@ -113,6 +113,8 @@ responses! {
         gateway_version: String,
         last_completed_change_id: String,
     }
-    BrokerResponse { node_id: i32, broker_id: String, host: String, port: i32, partitions: Vec<PartitionResponse>, version: String }
+    BrokerResponse {
+        node_id: i32, broker_id: String, host: String, port: i32, partitions: Vec<PartitionResponse>, version: String,
+    }
     PartitionResponse { partition_id: i32, role: String, health: String, state: String }
 }

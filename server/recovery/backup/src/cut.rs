@@ -61,7 +61,7 @@ pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, BackupError> {
             Err(reason) => why = reason,
         }
     }
-    Err(BackupError::Local(why))
+    Err(BackupError::local(why))
 }
 
 fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Phase {

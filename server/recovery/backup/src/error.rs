@@ -33,25 +33,22 @@ pub enum BackupError {
     #[error("{0}")]
     Locked(String),
     /// The data to back up cannot be read, or the restored data cannot be written.
-    #[error("{0}")]
-    Local(String),
-    /// Like [`Self::Local`], because of another error. [`Self::is_local`] matches both.
     #[error(transparent)]
-    LocalCause(#[from] ContextError),
+    Local(#[from] ContextError),
     /// The operation was canceled.
     #[error("the backup was canceled")]
     Cancelled,
 }
 
 impl BackupError {
-    /// A local failure with the message of another error.
+    /// A local failure with a message, or with that of another error.
     pub fn local(error: impl Into<Cause>) -> Self {
         ContextError::of(error).into()
     }
 
     /// Whether the failure is on the side of the brokers, and not in the store.
     pub fn is_local(&self) -> bool {
-        matches!(self, Self::Local(_) | Self::LocalCause(_))
+        matches!(self, Self::Local(_))
     }
 
     pub(crate) fn corrupt(object: &str, what: impl Into<String>) -> Self {

@@ -33,7 +33,7 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 pub(crate) fn random_bytes<const N: usize>() -> Result<[u8; N], BackupError> {
     let mut bytes = [0; N];
     let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
+    filled.map_err(|_| BackupError::local("the system random number generator failed".to_owned()))?;
     Ok(bytes)
 }
 

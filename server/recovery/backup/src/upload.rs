@@ -50,7 +50,7 @@ impl Source {
         snapshots.retain(|snapshot| snapshot.index() + 1 >= first);
         if snapshots.is_empty() && first > 1 {
             let reason = "no snapshot is recent enough for the retained log; try again";
-            return Err(BackupError::Local(format!("{partition}: {reason}")));
+            return Err(BackupError::local(format!("{partition}: {reason}")));
         }
         hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1));
         Ok(Self { files, journal, cluster_id, cut, snapshots, hold })

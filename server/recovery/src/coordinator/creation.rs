@@ -168,7 +168,7 @@ impl Coordinator {
         let is_used = self.view.catalog().placement().brokers().iter().any(|it| has_store(it) == Some(true));
         let leader = self.view.leaders().leader(PartitionId::CATALOG).map(|(broker, _)| broker);
         match leader.filter(|leader| is_used && has_store(leader) == Some(false)) {
-            Some(leader) => Err(BackupError::Local(format!(
+            Some(leader) => Err(BackupError::local(format!(
                 "broker {leader} leads partition 1 and has no --document-store, so the backup would lack the documents"
             ))),
             None => Ok(()),
@@ -406,5 +406,5 @@ impl Coordinator {
 }
 
 fn broker_error(broker: BrokerId, what: &str) -> BackupError {
-    BackupError::Local(format!("broker {broker}: {what}"))
+    BackupError::local(format!("broker {broker}: {what}"))
 }

@@ -171,7 +171,7 @@ impl Participant {
 
     fn source(&self, cut: Cut) -> Result<Source, BackupError> {
         let journal = (self.journals)(cut.partition).ok_or_else(|| {
-            BackupError::Local(format!("partition {} has moved to another broker", cut.partition))
+            BackupError::local(format!("partition {} has moved to another broker", cut.partition))
         })?;
         let snapshots = self.directory.partition_path(cut.partition).join("snapshots");
         Source::open(Arc::clone(&self.files), &snapshots, journal, self.view.cluster_id(), cut)

@@ -139,7 +139,7 @@ impl Backups {
         for (broker, cut) in cuts {
             let host = &world.hosts[broker.index()];
             let replica = host.replica(cut.partition);
-            let replica = replica.ok_or_else(|| BackupError::Local("its leader has stopped".to_owned()))?;
+            let replica = replica.ok_or_else(|| BackupError::local("its leader has stopped".to_owned()))?;
             let manifest = host.disk.inspect(|| {
                 let snapshots = directory_of(cut.partition).join("snapshots");
                 let journal = replica.journal().handle();

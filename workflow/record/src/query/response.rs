@@ -86,7 +86,9 @@ responses! {
     /// The main fields of a timer's record. An absent key is -1.
     #[serde(default)]
     #[schema(as = TimerRecordValue)]
-    TimerFields { due_date: i64, target_element_id: String, repetitions: i32, process_definition_key: i64, process_instance_key: i64 }
+    TimerFields {
+        due_date: i64, target_element_id: String, repetitions: i32, process_definition_key: i64, process_instance_key: i64,
+    }
     InputMapping { target: String, source: String }
     /// A key is 0 if there is no such entity.
     #[derive(PartialEq, Eq)]
@@ -116,7 +118,12 @@ responses! {
         message_name: Option<String>,
         properties: BTreeMap<String, String>,
     }
-    Batch { state: String, #[schema(value_type = Value)] operation: Json, #[schema(value_type = Value)] lifecycle: Json, #[schema(value_type = Value)] progress: Json }
+    Batch {
+        state: String,
+        #[schema(value_type = Value)] operation: Json,
+        #[schema(value_type = Value)] lifecycle: Json,
+        #[schema(value_type = Value)] progress: Json,
+    }
     BatchItem { index: i64, item_key: i64, process_instance_key: i64, state: String, processed_ms: i64, error_message: String }
     ClusterVariable { name: String, #[schema(value_type = Value)] value: Json, #[schema(value_type = Value)] metadata: Json }
     /// A configured listener replaces a stored one with the same ID.

@@ -30,7 +30,7 @@ export function Warnings({ warnings, name }: { warnings: Warning[]; name: (id: s
   const sentences = new Map(Object.entries(text.plan.warnings));
   return (
     <>
-      {warnings.map(({ type, elementId, message, itemsCount }) => (
+      {warnings.map(({ type = "", elementId = "", message, itemsCount }) => (
         <p key={type + elementId} class={type === "INSTANCE_TERMINATED" ? "trouble" : "warning"} role="alert" title={message}>
           {sentences.get(type)?.(name(elementId)) ?? message}
           {itemsCount !== undefined && ` (${formatted(itemsCount)})`}

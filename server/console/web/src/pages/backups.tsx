@@ -33,7 +33,7 @@ async function create(): Promise<void> {
   tell(text.backups.started);
 }
 
-const dateOf = (ms?: number | null) => (ms === null ? null : new Date(ms).toISOString());
+const dateOf = (ms: number | null = null) => (ms === null ? null : new Date(ms).toISOString());
 
 function State({ of: state }: { of: Backup["state"] }) {
   const { states } = text.backups;

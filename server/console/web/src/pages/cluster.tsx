@@ -133,7 +133,7 @@ function Partitions({ state }: { state: ClusterState }) {
   );
 }
 
-export function Moment({ name, ms }: { name: string; ms?: number | null }) {
+export function Moment({ name, ms = null }: { name: string; ms?: number | null }) {
   return (
     <div>
       <dt>{name}</dt>

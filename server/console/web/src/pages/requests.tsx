@@ -2,7 +2,7 @@
 
 import type { Api } from "../api/types";
 import { address, refine } from "../shell/address";
-import { type Instance, get } from "../api";
+import { get } from "../api";
 import { useData } from "../api/live";
 import { Empty, Loaded, Time } from "../ui/parts";
 import { named, locale, text } from "../text";

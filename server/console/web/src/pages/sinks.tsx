@@ -111,8 +111,6 @@ export function Sinks() {
   );
 }
 
-type BrokerError = Api["BrokerError"];
-
 const lettersOf = (sink: string) => get(`/sinks/${encodeURIComponent(sink)}/dead-letters`);
 
 async function replay(sink: string): Promise<void> {

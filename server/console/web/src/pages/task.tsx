@@ -12,7 +12,7 @@ import { useData } from "../api/live";
 import { Due, Empty, InstanceLink, Loaded, Time } from "../ui/parts";
 import { may } from "../api/session";
 import { Assignment } from "../task/assignment";
-import { type Action, type Permitted, loadContent, loadSubmission, loadWithActions } from "../task/content";
+import { type Permitted, loadContent, loadSubmission, loadWithActions } from "../task/content";
 import { TaskHistory } from "../task/history";
 import type { Task } from "../task/job-tasks";
 import { me } from "../task/user";
@@ -40,7 +40,7 @@ function Facts({ task }: { task: Task }) {
 }
 
 /** Whether the user should take the task first, so that colleagues see who works on it. */
-function needsAssignment({ job, assignee }: Task, actions: Action[]): boolean {
+function needsAssignment({ job, assignee }: Task, actions: string[]): boolean {
   if (me() === "" || assignee === me()) return false;
   // A job cannot be assigned, so it is only locked if it belongs to someone else.
   return job ? Boolean(assignee) && !may("process:change") : actions.includes(assignee ? "assign" : "claim");

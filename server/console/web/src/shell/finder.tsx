@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 import type { ItemOf } from "../api/types";
 import { go, href } from "./address";
-import { type Definition, type Filter, type Instance, type Variable, search } from "../api";
+import { type Filter, search } from "../api";
 import { Dialog } from "../ui/parts";
 import { ROWS_MAX, containsAnywhere, sortOf, spellings, variableOf } from "../api/query";
 import { may } from "../api/session";
@@ -75,7 +75,6 @@ async function find(wanted: string): Promise<Results & { hasFailed: boolean }> {
     matches("variables", { value: { $in: values } }, (item) => instance(finder.variable(item.name))(item)),
   ];
   if (may("decision:read")) {
-    type Decision = Record<"decisionDefinitionId" | "decisionDefinitionKey" | "name", string>;
     searches.push(
       definitions("decision-definitions", wanted, ({ decisionDefinitionId: id, decisionDefinitionKey: key, name }) => ({
         id, kind: text.decisions.decision, name, to: href(["decisions", key]),

@@ -5,12 +5,11 @@ import { Opener } from "../ui/request";
 import { text } from "../text";
 import { DueDate, Reassign } from "./change-dialogs";
 import { type Change, changeTasks } from "./changes";
-import type { Action } from "./content";
 import { type Task, excludedUsers } from "./job-tasks";
 import { me } from "./user";
 
 /** `onPassedOn` is called when the task has been assigned to a colleague. */
-export function Assignment({ task, actions, onPassedOn }: { task: Task; actions: Action[]; onPassedOn: () => void }) {
+export function Assignment({ task, actions, onPassedOn }: { task: Task; actions: string[]; onPassedOn: () => void }) {
   const { tasks } = text;
   const owner = task.assignee ?? "";
   const isMine = owner !== "" && owner === me();

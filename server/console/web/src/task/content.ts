@@ -24,15 +24,13 @@ export async function loadTask(key: string): Promise<Task> {
   }
 }
 
-/** The names of the user task API. */
-export type Action = "claim" | "assign" | "unassign" | "update" | "complete" | "overwriteVariables";
-
 export type Permitted = Api["TaskActions"];
 
 /** A task, and the actions that the broker permits on it. */
 export async function loadWithActions(key: string): Promise<{ task: Task } & Permitted> {
   const task = await loadTask(key);
-  if (task.job) return { task, actions: may("job:work") && task.state === "CREATED" ? ["complete", "overwriteVariables"] : [] };
+  const actions = may("job:work") && task.state === "CREATED" ? ["complete", "overwriteVariables"] : [];
+  if (task.job) return { task, actions, isExcluded: false, isSuspended: false };
   return { task, ...(await get(`user-tasks/${task.userTaskKey}/actions`)) };
 }
 

@@ -63,6 +63,7 @@ export async function jobTasks(filter: Filter, sort = "creationTime"): Promise<{
     return {
       ...job,
       userTaskKey: job.jobKey,
+      elementId: job.elementId ?? "",
       name: job.elementName,
       state: OPEN_JOB_STATES.includes(job.state) ? "CREATED" : job.state === "COMPLETED" ? "COMPLETED" : "CANCELED",
       isSuspended: !job.endTime && suspended.has(job.processInstanceKey),

@@ -286,7 +286,7 @@ impl LogStream {
             let entry = entry.ok_or("a committed entry is missing").context(&partition)?;
             let header = entry.header;
             if header.chain_before != encoded.end.chain {
-                return Err(BackupError::Local(format!(
+                return Err(BackupError::local(format!(
                     "{partition}: entry {} does not continue the log that was already archived",
                     header.index
                 )));

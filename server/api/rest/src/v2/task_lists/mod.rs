@@ -28,7 +28,8 @@ pub(super) fn routes(routes: &mut Routes) {
         .returns_extended_items::<unworkable::Unworkable>(&tidemill_search::entity::USER_TASKS);
     routes.tag = "Start form";
     routes.add("GET /v2/start-forms/requests", ById(FormStart), requests::requests,
-        "List the instances that the caller has started with a form").query(&["state", "after"]).returns_page::<requests::OwnRequest>();
+        "List the instances that the caller has started with a form")
+        .query(&["state", "after"]).returns_page::<requests::OwnRequest>();
 }
 
 /// The data of the caller's tenants that a search may return.

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-777TAQXL.js";import"./part-chunk-7W7K33J6.js";import"./part-chunk-7GZXMY6Y.js";import"./part-chunk-XCH6KOVH.js";import"./part-chunk-AUZJIPLJ.js";import"./part-chunk-WBBDTIL5.js";import"./part-chunk-ZJSF7MRY.js";export{b as Decisions,a as Evaluations};

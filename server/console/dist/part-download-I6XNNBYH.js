@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./part-chunk-6SSY3VUK.js";import"./part-chunk-WBBDTIL5.js";import"./part-chunk-ZJSF7MRY.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

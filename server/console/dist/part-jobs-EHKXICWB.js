@@ -1,1 +1,0 @@
-import{b as a,c as b}from"./part-chunk-4MA64IAX.js";import"./part-chunk-MMAX4CTE.js";import"./part-chunk-XCH6KOVH.js";import"./part-chunk-AUZJIPLJ.js";import"./part-chunk-6YEPVJOJ.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-WBBDTIL5.js";import"./part-chunk-ZJSF7MRY.js";export{a as JobRows,b as Jobs};

@@ -1,1 +1,0 @@
-import{a}from"./part-chunk-VIQBGTBG.js";import"./part-chunk-LYQ2NYY5.js";import"./part-chunk-J3AGEYT6.js";import"./part-chunk-SC35BYND.js";import"./part-chunk-MMAX4CTE.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-AUZJIPLJ.js";import"./part-chunk-WBBDTIL5.js";import"./part-chunk-ZJSF7MRY.js";export{a as StartEditor};
