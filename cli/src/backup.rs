@@ -153,6 +153,10 @@ pub struct RestoreArguments {
     /// node ID. A broker that later loses its disk therefore gets the cluster's current data instead of the backup.
     #[arg(long, value_name = "NAME", value_parser = restore_name)]
     once: Option<String>,
+    /// Restore all partitions to one broker for a test, as a copy that uses no peers, sinks, connectors or external stores.
+    /// The options for the size, the replication factor and the document store are ignored
+    #[arg(long, conflicts_with_all = ["copy", "once"])]
+    isolated: bool,
 }
 
 fn restore_name(text: &str) -> Result<String, &'static str> {
@@ -325,10 +329,11 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         once: arguments.once.clone(),
         data_dir: arguments.data_dir.clone(),
         node_id: BrokerId(arguments.node_id),
-        cluster_size: arguments.cluster_size,
-        replication_factor: arguments.replication_factor,
+        cluster_size: arguments.cluster_size.filter(|_| !arguments.isolated),
+        replication_factor: arguments.replication_factor.filter(|_| !arguments.isolated),
         cluster_name: arguments.cluster_name.clone(),
-        document_store: arguments.document_store.clone(),
+        document_store: arguments.document_store.clone().filter(|_| !arguments.isolated),
+        is_isolated: arguments.isolated,
     };
     if restore.is_done().map_err(CliError::other)? {
         let text = "nothing was restored, because the data directory is in use or this broker has been restored before";
@@ -345,7 +350,10 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             identity.node_id
         ));
     }
-    for topic in restored.topics.iter().filter(|topic| topic.replication_factor < identity.replication_factor)
+    for topic in restored
+        .topics
+        .iter()
+        .filter(|it| it.replication_factor < identity.replication_factor && !identity.isolated)
     {
         let subject = match topic.extends {
             Some(_) => format!("partitions added to topic {} keep their", topic.name),
@@ -412,10 +420,11 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
         Some(_) => Some(arguments.place.settings()?.open().map_err(CliError::other)?),
         None => None,
     };
+    // A caller may be allowed to delete backups, but not to list them.
+    let listed = if store.is_none() { unchecked(&arguments.connection).ok() } else { None };
     let is_only = match &store {
         Some(store) => tidemill_backup::is_only_backup(store, id).map_err(CliError::other)?,
-        // A caller may be allowed to delete backups, but not to list them.
-        None => is_only_backup(&unchecked(&arguments.connection).unwrap_or_default(), id),
+        None => is_only_backup(listed.as_deref().unwrap_or_default(), id),
     };
     if is_only {
         let warning = format!(
@@ -437,6 +446,9 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
     }
     match json::is_envelope() {
         true => json::print(json!({"id": id})),
+        false if listed.is_some_and(|all| all.iter().all(|it| it.id != id)) => {
+            output::note(&format!("there is no backup {id}"))
+        }
         false => output::note(&format!("deleted backup {id}")),
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_api::Page;
-use tidemill_search::responses::ProcessCount;
+use tidemill_search::responses::{ProcessCount, VersionCount};
 
 use super::connection::Connection;
 use super::json::field;
@@ -17,7 +17,7 @@ const LISTED_MAX: usize = 10_000;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// List all versions, not only the latest one
+    /// List all versions with their own instances, instead of the latest version with the instances of all
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -35,16 +35,31 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let request = json!({"page": {"limit": LISTED_MAX}});
     let running: Page<ProcessCount> =
         connection.post_body("/v2/process-definitions/statistics/process-instances", &request)?;
-    let running: HashMap<_, _> =
-        running.items.iter().map(|it| (it.process_definition_id.as_str(), it)).collect();
+    let mut versions = Vec::new();
+    for process in running.items.iter().filter(|_| arguments.all) {
+        let filter =
+            json!({"processDefinitionId": process.process_definition_id, "tenantId": process.tenant_id});
+        let request = json!({"filter": filter, "page": {"limit": LISTED_MAX}});
+        let path = "/v2/process-definitions/statistics/process-instances-by-version";
+        versions.extend(connection.post_body::<Page<VersionCount>>(path, &request)?.items);
+    }
+    let of_versions = versions.iter().map(|it| {
+        let counts = (it.active_instances_with_incident_count, it.active_instances_without_incident_count);
+        ((&*it.process_definition_key, &*it.tenant_id), counts)
+    });
+    let of_processes = running.items.iter().map(|it| {
+        let counts = (it.active_instances_with_incident_count, it.active_instances_without_incident_count);
+        ((&*it.process_definition_id, &*it.tenant_id), counts)
+    });
+    let (counts, name): (HashMap<_, _>, _) = match arguments.all {
+        true => (of_versions.collect(), field!(PROCESS_DEFINITIONS, "processDefinitionKey")),
+        false => (of_processes.collect(), field!(PROCESS_DEFINITIONS, "processDefinitionId")),
+    };
     for definition in &mut definitions {
-        let count = definition[field!(PROCESS_DEFINITIONS, "processDefinitionId")]
-            .as_str()
-            .and_then(|id| running.get(id));
-        let stopped = count.map_or(0, |it| it.active_instances_with_incident_count);
-        let all = stopped + count.map_or(0, |it| it.active_instances_without_incident_count);
+        let key = definition[name].as_str().zip(definition[field!(PROCESS_DEFINITIONS, "tenantId")].as_str());
+        let (stopped, others) = key.and_then(|key| counts.get(&key).copied()).unwrap_or_default();
         (definition["runningInstances"], definition["runningInstancesWithIncident"]) =
-            (all.into(), stopped.into());
+            ((stopped + others).into(), stopped.into());
     }
     if json::is_legacy() {
         definitions.into_iter().for_each(json::print);

@@ -50,8 +50,7 @@ pub struct Brokers {
         value_name = "ADDRESSES",
         value_delimiter = ',',
         default_value = "127.0.0.1:9600",
-        value_parser = BrokerAddress::parse_http,
-        help_heading = HEADING
+        value_parser = BrokerAddress::parse_http
     )]
     brokers: Vec<BrokerAddress>,
     #[command(flatten)]

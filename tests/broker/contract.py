@@ -155,6 +155,9 @@ def reasons(broker, *_):
         ("POST", "process-instances", create | {"variables": {"a": "x" * (5 << 20)}}, {}, 413, "TOO_LARGE"),
         ("POST", "process-instances", {"processDefinitionId": "nothing"}, {}, 404, "NOT_FOUND"),
         ("POST", "/cluster/change", b"{", {}, 400, "MALFORMED_REQUEST"),
+        *(("POST", path, [7], {}, 400, "MALFORMED_REQUEST") for path in ("/actuator/backups", "/sinks/x", "/actuator/loggers/a")),
+        ("PUT", "/config/history-days", [1], {}, 400, "MALFORMED_REQUEST"),
+        ("POST", "process-instances/cancellation", {}, {}, 400, "EMPTY_FILTER"),
         ("POST", "/sinks/nothing/pause", None, {}, 404, "NOT_FOUND"),
         ("GET", "/sinks/nothing/settings", None, {}, 404, "NOT_FOUND"),
         ("GET", "/actuator/backups/77", None, {}, 404, "NOT_FOUND"),
@@ -168,6 +171,33 @@ def reasons(broker, *_):
             response = broker.request(method, path, body, headers | {"accept": accept})
             same((path, response.status, response.headers["tidemill-reason"]), (path, status, reason))
         same((path, response.headers.get_content_type(), response.body["status"]), (path, PROBLEM_JSON, status))
+
+
+@suite.check("a change is refused if it would ignore a dry run, or a parameter with the wrong spelling or place")
+def ignored_parameters(broker, document, _):
+    broker.call("POST", "/topics?name=kept&cache=1&dryRun=false", {"name": "kept"})
+    before = broker.get("/topics"), broker.get("/config")
+    for method, path, body, advice in [
+        ("PUT", "/config/history-days?dryRun=true", {"value": 500}, "use the query parameter 'dry_run'"),
+        ("PUT", "/config/history-days", {"value": 500, "dryRun": True}, "use the query parameter 'dry_run'"),
+        ("DELETE", "/topics?name=kept", {"dry-run": "true"}, "use the query parameter 'dry_run'"),
+        ("POST", "/cluster/change?dry_run=true", {"partitions": 4}, "use the field of the body 'dryRun'"),
+        ("POST", "/topics?name=c&replicationFactor=3", None, "'replication_factor'"),
+        ("POST", "/topics?name=c", {"partitions": 3}, "use the query parameter 'partitions'"),
+        ("POST", "/cluster/upgrade?dry_run", None, "has no dry run"),
+        ("POST", "process-instances/cancellation?dryRun=true", {"filter": {"state": "ACTIVE"}}, "'planOnly'"),
+        ("POST", "process-instances/1/cancellation", {"dryRun": True}, "dryRun"),
+    ]:
+        response = broker.request(method, path, body)
+        expect(response.status == 400 and advice in response.text, f"{method} {path}: {response.status} {response.text}")
+    same((broker.get("/topics"), broker.get("/config")), before)
+    deletions = [path for path, operations in document["paths"].items() if "delete" in operations]
+    same([path for path in deletions if broker.request("DELETE", re.sub(r"{\w+}", "1", path) + "?DryRun=1").status != 400], [])
+
+
+@suite.check("the document avoids the constructs that generators of clients reject")
+def portable(_, document, __):
+    same(re.findall(r'"(?:prefixItems|propertyNames)"|"items": false|"default": null', json.dumps(document)), [])
 
 
 def main():

@@ -92,7 +92,7 @@ UNOWNED = "backupRuntime backups clients config processes tasklist console docum
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/(operate|tasklist|task-documents|query/task-variables).*|/backups|/config|/query/(digest|inputs/.*|job/.*)"
-    r"|/v2/documents/.*/links|/cluster/failover|/sinks/.*/(dead-letters|settings)"
+    r"|/v2/documents/.*/links|/cluster/failover|/standby|/sinks/.*/(dead-letters|settings)"
     r"|/actuator/(cluster|partitions|loggers|backup|clock|idle).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*|/v2/user-tasks/.*/(actions|submission)"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|secrets/list)"

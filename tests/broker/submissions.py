@@ -152,7 +152,7 @@ def listener():
     broker.deploy(resources("listened", ANN + LISTENER, {"key": "invoice.note"}))
     key, task = start("listened", invoice={"amount": 5.0, "account": "old"})
     whole = {"variables": {"invoice": {"amount": 6, "account": 4, "note": "ok"}}}
-    cases = [("submission", body({}, {"invoice.amount": 5}), CHANGED), ("completion", whole, (403, "UNSPECIFIED")),
+    cases = [("submission", body({}, {"invoice.amount": 5}), CHANGED), ("completion", whole, (403, "PERMISSION_DENIED")),
              ("submission", body({"invoice.note": "ok"}, {"invoice.amount": 6}), 204)]
     for account, (route, request, expected) in enumerate(cases, 4):
         with ThreadPoolExecutor() as pool:
@@ -238,7 +238,7 @@ def exclusions():
     same([outcome(it, f"{task}/assignment", {"assignee": "ann"}) for it in ("ann", None)], [EXCLUDED] * 2)
     broker.post(f"{task}/assignment", {"assignee": "bob"})
     same(outcome(None, f"{task}/completion", {}), EXCLUDED)
-    for others, expected in ((["bob"], EXCLUDED), (None, (409, "UNSPECIFIED")), ([], 204)):
+    for others, expected in ((["bob"], EXCLUDED), (None, (409, "INVALID_STATE")), ([], 204)):
         change(key, others=others)
         same(outcome("bob", f"{task}/submission", body({})), expected)
 

@@ -20,6 +20,7 @@ from tests.harness import (
     expect,
     retry,
     same,
+    temporary_directory,
     tidemill,
 )
 from tests.harness.cli import is_optimised
@@ -105,6 +106,29 @@ def bootstrap():
         cluster.start()
         settle(first)
         expect(first.is_active(key), "the instance is lost")
+
+
+@suite.check("the backup of a changed cluster is restored to one isolated broker")
+def isolated_restore():
+    with temporary_directory() as store, Cluster(partitions=3, flags=["--backup-store", store.as_uri()]) as cluster:
+        second = cluster.brokers[1]
+        keys = create(second, 6)
+        second.run("topic", "create", "other", "--partitions", 2)
+        second.run("cluster", "change", "--remove", 0, "--replication-factor", 2)
+        second.run("cluster", "change", "--partitions", 4)
+        keys += create(second, 8)
+        second.run("backup", "create", 1)
+        with Broker(partitions=3, start=False, flags=["--backup-store", store.as_uri()]) as copy:
+            restored = second.json("backup", "restore", 1, "--backup-store", store.as_uri(), "--data-dir", copy.data_dir, "--isolated")
+            same(restored["withData"], [1, 2, 3, 4, 5, 6])
+            for topic in ("third", "fourth"):
+                copy.start()
+                copy.run("status", "--wait", 60)
+                same([key for key in keys if not copy.is_active(key)], [])
+                keys += create(copy, 4)
+                copy.run("topic", "create", topic)
+                copy.fails("store", "backup", "create", 2)
+                copy.stop()
 
 
 @suite.check("a copy of a disk is refused while its original runs, and can be isolated")

@@ -199,7 +199,7 @@ def cluster():
         keys = {name: create(former, a=f"secret-{name}") for name in ("standby", "down", "moved", "racing", "kept")}
         wait_until_exported(former, "hook", 1)
         three.transfer(1, leader)
-        same(statuses(follower, "hook")[0]["deadLetters"], 5)
+        same(eventually("the sink on the follower", lambda: statuses(follower, "hook"))[0]["deadLetters"], 5)
         contains(follower.run("status", "--wait", 30).stderr, "5 dead letter(s) on broker(s) 2")
         erase(follower, keys["standby"])
         wait_until_gone(former, "secret-standby")

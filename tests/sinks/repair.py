@@ -58,6 +58,25 @@ def bad_target():
         same((len(names(receiver.read())), names(it["record"] for it in dead_letters(broker, "hook"))), (152, ["bad"]))
 
 
+@suite.check("the removal of a broker warns of its dead letters, which can still be replayed")
+def removed_broker():
+    with tempfile.TemporaryDirectory() as folder, Cluster(partitions=1) as three:
+        receiver, (first, _, last) = Receiver(folder), three.brokers
+        receiver.respond = reject("bad")
+        first.run("deploy", PROCESSES / "straight.bpmn")
+        add(first, "hook", receiver.settings() | VARIABLES)
+        three.transfer(1, last)
+        create(last, bad=1, good=1)
+        wait_until_exported(last, "hook", 1)
+        for flags in (["--dry-run"], []):
+            contains(first.run("cluster", "change", "--remove", 2, "--replication-factor", 2, *flags).stderr, "broker 2 has 1 dead letter")
+        same([it["broker"] for it in first.json("sinks", "dead-letters", "hook")["items"]], [2])
+        receiver.respond = reject("nothing")
+        first.run("sinks", "replay", "hook")
+        same(set(names(receiver.read())), {"bad", "good"})
+        receiver.kill()
+
+
 @suite.check("dead letters of all brokers are listed and replayed, and a changed sink keeps its position")
 def cluster():
     with tempfile.TemporaryDirectory() as folder, Cluster(partitions=1, flags=["--sink-dir", folder]) as three:

@@ -44,7 +44,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     output::line(&format!("{path} is an isolated copy. Start it with `tidemill start --data-dir {path}`."));
     if !missing.is_empty() {
         output::line(&format!(
-            "It has no data of these partitions: {}. For a complete copy, restore a backup with --cluster-size 1.",
+            "It has no data of these partitions: {}. For a complete copy, restore a backup with --isolated.",
             joined(&missing)
         ));
     }

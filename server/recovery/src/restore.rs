@@ -64,6 +64,8 @@ pub struct Restore {
     pub cluster_name: Option<String>,
     /// The new cluster's document store; `None` for the data directory of a standalone broker.
     pub document_store: Option<Location>,
+    /// Whether all partitions are restored to this broker, as an isolated copy.
+    pub is_isolated: bool,
 }
 
 /// The result of a restore.
@@ -147,7 +149,7 @@ impl Restore {
         if !metadata.changes.is_empty() && cluster_size != metadata.initial_broker_count {
             return Err(Setting(format!(
                 "brokers were added or removed after the cluster was created; restore it with --cluster-size {} and \
-                 brokers {:?}, then resize it once it is running",
+                 brokers {:?}, then resize it once it is running; for a test on one broker, use --isolated",
                 metadata.initial_broker_count, metadata.brokers
             )));
         }
@@ -167,7 +169,7 @@ impl Restore {
             joined: !metadata.changes.is_empty() && self.node_id.get() >= cluster_size,
             restored: true,
             promoted: false,
-            isolated: false,
+            isolated: self.is_isolated,
             bootstrap: None,
         };
         identity.check().map_err(|error| Setting(error.to_string()))?;
@@ -196,7 +198,7 @@ impl Restore {
         (store, restore_point): (&Store, &RestorePoint),
         token: u64,
     ) -> Result<u32, BackupError> {
-        if identity.cluster_size == 1 && restore_point.metadata.changes.is_empty() {
+        if self.is_isolated || (identity.cluster_size == 1 && restore_point.metadata.changes.is_empty()) {
             identity.cluster_id = token;
             return Ok(0);
         }
@@ -253,11 +255,14 @@ impl Restore {
         progress: &Progress,
     ) -> Result<Layout, BackupError> {
         apply_catalog_changes(store, restore_point, progress)?;
+        if self.is_isolated {
+            move_to_one_broker(&mut restore_point.metadata, self.node_id)?;
+        }
         let metadata = &restore_point.metadata;
         let identity = self.identity(metadata)?;
         let has_documents = restore_point.has_documents(store)?;
         let has_peers = identity.cluster_size > 1 || !metadata.changes.is_empty();
-        if has_documents && has_peers && self.document_store.is_none() {
+        if has_documents && has_peers && !self.is_isolated && self.document_store.is_none() {
             return Err(Setting(
                 "the backup contains documents; specify the new cluster's store with --document-store"
                     .to_owned(),
@@ -286,7 +291,7 @@ impl Restore {
                 .map_err(|error| Setting(format!("{error}; --once needs a store that can be written")))?;
         }
         let copy = self.assign_cluster_id(&mut identity, (store, &restore_point), token)?;
-        if standby_of.is_none() {
+        if standby_of.is_none() && !self.is_isolated {
             // A read-only store has no record, and the first backup of the new cluster then counts as its start.
             let _ = record_restore(store, &restore_point, identity.cluster_id);
         }
@@ -395,6 +400,7 @@ pub fn verify_backup(
         replication_factor: None,
         cluster_name: None,
         document_store: None,
+        is_isolated: false,
     };
     let plan = |restore_point: &mut RestorePoint| {
         apply_catalog_changes(&store, restore_point, progress)?;
@@ -435,6 +441,24 @@ fn apply_catalog_changes(
         }
     }
     restore_point.metadata.changes.extend(changes);
+    Ok(())
+}
+
+/// Adds the changes that would have left `broker` as the only member. They are never written to the catalog, because an
+/// isolated copy has no peers and creates no backups.
+fn move_to_one_broker(metadata: &mut BackupMetadata, broker: BrokerId) -> Result<(), BackupError> {
+    let ends = metadata.topics.iter().map(|range| range.first_partition + range.partition_count);
+    let (end, last_change) =
+        (ends.fold(metadata.partition_count + 1, u32::max), placement(metadata)?.change());
+    // The row of partition 0 is the list of brokers.
+    let rows = (0..end).map(|partition| ClusterRow {
+        change: last_change + 1 + u64::from(partition),
+        partition,
+        brokers: vec![broker],
+        first_partition: if partition == 0 { end } else { 0 },
+        ..ClusterRow::default()
+    });
+    metadata.changes.extend(rows.map(|row| serde_json::to_value(row).expect("plain data")));
     Ok(())
 }
 

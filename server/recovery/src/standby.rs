@@ -179,6 +179,7 @@ impl Standby {
         let cluster = &self.settings;
         Restore {
             once: None,
+            is_isolated: false,
             store: self.settings.source.clone(),
             wanted: point.wanted(),
             copy,

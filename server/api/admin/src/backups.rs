@@ -66,9 +66,7 @@ fn described(backup: &Overview) -> BackupStatus {
 }
 
 /// The backup id in a request body, as a number or a string.
-fn requested_id(body: &[u8]) -> Result<BackupId, String> {
-    let body: BackupRequest = serde_json::from_slice(body)
-        .map_err(|error| format!("the request body is not valid JSON: {error}"))?;
+fn requested_id(body: &BackupRequest) -> Result<BackupId, String> {
     let id = match &body.backup_id {
         Value::String(text) => text.clone(),
         Value::Null => return Err("backupId is missing".to_owned()),
@@ -88,7 +86,8 @@ fn list(coordinator: &Arc<Coordinator>, _: &AdminRequest) -> HttpResult<Vec<Back
 }
 
 fn create(coordinator: &Arc<Coordinator>, request: &AdminRequest) -> HttpResult<Accepted<Message>> {
-    let id = requested_id(&request.body).map_err(|text| HttpResponse::message(400, text))?;
+    let body = request.json().map_err(HttpResponse::into_message)?;
+    let id = requested_id(&body).map_err(|text| HttpResponse::message(400, text))?;
     coordinator.start(id).map_err(refusal)?;
     Ok(Accepted(Message {
         message: format!("backup {id} has started; poll GET /actuator/backups/{id} for its state"),
@@ -117,11 +116,10 @@ mod tests {
 
     #[test]
     fn numbers_come_as_numbers_and_as_texts() {
-        let id = |body: &str| requested_id(body.as_bytes()).map(BackupId::get);
+        let id = |body: &str| requested_id(&serde_json::from_str(body).unwrap()).map(BackupId::get);
         assert_eq!(id(r#"{"backupId":100}"#), Ok(100));
         assert_eq!(id(r#"{"backupId":"100"}"#), Ok(100));
         for body in [
-            "",
             "{}",
             r#"{"backupId":0}"#,
             r#"{"backupId":-1}"#,

@@ -14,10 +14,11 @@ use tidemill_api::scaling::ScalingRequest;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::wake::Waker;
 use tidemill_dispatch::auth::declare::*;
+use tidemill_exporters::Exporters;
 use tidemill_net::gossip::MemberState;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
-use super::routes::{add_change, bind, body};
+use super::routes::{add_change, bind};
 
 use tidemill_cluster::{ClusterView, ViewTopology};
 
@@ -46,12 +47,14 @@ pub(super) fn respond<T>(result: Result<T, String>) -> HttpResult<T> {
 pub struct ClusterRoutes {
     view: Arc<ClusterView>,
     shards: Mutex<Vec<ShardControl>>,
+    /// For warnings about dead letters.
+    pub(super) sinks: Option<Arc<Exporters>>,
 }
 
 impl ClusterRoutes {
     /// `shards` is empty for a standalone broker.
     pub fn new(view: Arc<ClusterView>, shards: Vec<ShardControl>) -> Self {
-        Self { view, shards: Mutex::new(shards) }
+        Self { view, shards: Mutex::new(shards), sinks: None }
     }
 
     pub(super) fn view(&self) -> &ClusterView {
@@ -244,8 +247,8 @@ impl ClusterRoutes {
 
     /// Declares the routes.
     #[rustfmt::skip]
-    pub fn declare(self, routes: &mut Routes) {
-        let cluster = &Arc::new(self);
+    pub fn declare(self, routes: &mut Routes, sinks: &Arc<Exporters>) {
+        let cluster = &Arc::new(Self { sinks: Some(sinks.clone()), ..self });
         routes.tag = "Cluster management";
         cluster.declare_failover(routes);
         routes.add_blocking("GET /cluster", Full(SystemRead), bind(cluster, |it, _| Ok(it.describe())),
@@ -260,9 +263,9 @@ impl ClusterRoutes {
             "Transfer leadership to each partition's preferred leader");
         add_change(routes, "POST /cluster/upgrade", Update, bind(cluster, |it, _| respond(it.finish_upgrade())),
             "Finish an upgrade by switching all brokers to the newest formats");
-        add_change(routes, "POST /cluster/change", Update, bind(cluster, |it, request| respond(it.change(&body(request)?))),
+        add_change(routes, "POST /cluster/change", Update, bind(cluster, |it, request| respond(it.change(&request.json()?))),
             "Change the brokers, partitions, replication factors or preferred zones").accepts::<ChangeRequest>();
-        let cancel = bind(cluster, |it, request| respond(it.cancel(&body(request)?)));
+        let cancel = bind(cluster, |it, request| respond(it.cancel(&request.json()?)));
         add_change(routes, "POST /cluster/change/cancel", Cancel, cancel, "Cancel an unfinished change")
             .accepts::<CancelRequest>();
         routes.add_blocking("GET /actuator/cluster", Full(SystemRead), bind(cluster, |it, _| Ok(it.scaling_topology())),

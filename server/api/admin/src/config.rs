@@ -9,7 +9,7 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use crate::ClusterSettings;
-use crate::routes::{add_change, bind, body};
+use crate::routes::{add_change, bind};
 
 /// The response to a change of the metadata store that has failed.
 pub(super) fn refusal(error: MetadataError) -> HttpResponse {
@@ -46,7 +46,7 @@ fn report(settings: &ClusterSettings) -> HttpResult<SettingsReport> {
 }
 
 fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult<SettingsReport> {
-    match &body::<SettingChange>(request)?.value {
+    match &request.json::<SettingChange>()?.value {
         Value::Null => Err(HttpResponse::error(400, "the body has no value")),
         Value::String(text) => change(settings, request, Some(text)),
         Value::Array(items) if items.iter().all(Value::is_string) => {

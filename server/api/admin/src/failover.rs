@@ -11,7 +11,7 @@ use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequ
 
 use super::ClusterRoutes;
 use super::cluster::respond;
-use super::routes::{add_change, bind, body};
+use super::routes::{add_change, bind};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The checks of a failover normally take 150 polls.
@@ -60,7 +60,7 @@ impl ClusterRoutes {
     pub(super) fn declare_failover(self: &Arc<Self>, routes: &mut Routes) {
         let last = Arc::new(LastFailover::default());
         let (cluster, started) = (self.clone(), last.clone());
-        let fail_over = move |request: &AdminRequest| respond(cluster.fail_over(body(request)?, &started));
+        let fail_over = move |request: &AdminRequest| respond(cluster.fail_over(request.json()?, &started));
         add_change(routes, "POST /cluster/failover", Update, fail_over, "Continue without a lost zone")
             .accepts::<FailoverRequest>();
         routes.add_blocking(
@@ -72,7 +72,7 @@ impl ClusterRoutes {
             },
             "Show the progress of the last failover on this broker",
         );
-        let fail_back = bind(self, |cluster, request| respond(cluster.fail_back(body(request)?)));
+        let fail_back = bind(self, |cluster, request| respond(cluster.fail_back(request.json()?)));
         add_change(routes, "POST /cluster/failback", Update, fail_back, "Restore a zone after a failover")
             .accepts::<FailbackRequest>();
     }

@@ -99,12 +99,22 @@ impl ClusterRoutes {
                 replicas: after.initial_members(partition, added.replication_factor),
             })
         });
+        let mut warnings = self.view().change_warnings(before, after);
+        let is_removal = before.brokers().iter().any(|broker| !after.brokers().contains(broker));
+        let letters = self.sinks.iter().filter(|_| is_removal).flat_map(|sinks| sinks.list().dead_letters);
+        warnings.extend(letters.filter(|it| !after.brokers().contains(&it.broker)).map(|it| {
+            format!(
+                "broker {} has {} dead letter(s) of partition {}, which do not move; run `tidemill sinks replay {}` before \
+                 you stop the broker",
+                it.broker, it.count, it.partition, it.sink
+            )
+        }));
         ClusterChange {
             brokers: after.brokers().to_vec(),
             change: after.change(),
             moves: self.moves_left(after),
             new_partitions: new_partitions.collect(),
-            warnings: self.view().change_warnings(before, after),
+            warnings,
             dry_run,
             ..ClusterChange::default()
         }

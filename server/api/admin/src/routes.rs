@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
-use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Reply, Route, Routes};
+use tidemill_rest::{AdminRequest, HttpResult, Reply, Route, Routes};
 
 /// Binds a handler to the part of the broker that it works on.
 pub(crate) fn bind<S: Send + Sync, R>(
@@ -25,12 +23,4 @@ pub(crate) fn add_change<'r, R: Reply>(
     summary: &str,
 ) -> &'r mut Route {
     routes.add_blocking(route, Full(SystemChange), handler, summary).audit(AuditKind::admin(operation))
-}
-
-/// Parses the JSON body of a request.
-pub(crate) fn body<T: DeserializeOwned>(request: &AdminRequest) -> Result<T, HttpResponse> {
-    serde_json::from_slice(&request.body).map_err(|error| {
-        HttpResponse::error(400, format_args!("the request body is invalid: {error}"))
-            .because(Reason::MalformedRequest)
-    })
 }

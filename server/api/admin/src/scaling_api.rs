@@ -31,7 +31,7 @@ impl ClusterRoutes {
         if request.query.flag("force")? {
             return Err(HttpResponse::error(501, "force is not supported; use `tidemill cluster force`"));
         }
-        let patch: ScalingRequest = body(request)?;
+        let patch: ScalingRequest = request.json()?;
         let (brokers, partitions) = (patch.brokers.unwrap_or_default(), patch.partitions.unwrap_or_default());
         let change = ChangeRequest {
             add: brokers.add.unwrap_or_default(),

@@ -7,12 +7,12 @@ use serde_json::Value;
 use tidemill_api::sinks::{
     BrokerError, DeadLetter, DeadLetterList, HistoryUsage, ReplayProgress, SinkList, SinkTest,
 };
-use tidemill_cluster::MetadataError;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_exporters::{ExporterError, Exporters};
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
+use crate::config::refusal;
 use crate::routes::{add_change, bind};
 
 const PAUSE_SECONDS_DEFAULT: u64 = 3600;
@@ -22,10 +22,10 @@ const PAUSE_SECONDS_DEFAULT: u64 = 3600;
 pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<History>) {
     routes.tag = "Sink";
     // Every route responds with the list.
-    let with = |change: fn(&Exporters, &AdminRequest) -> Result<(), MetadataError>| {
+    let with = |change: fn(&Exporters, &AdminRequest) -> HttpResult<()>| {
         let (sinks, history) = (sinks.clone(), history.clone());
         move |request: &AdminRequest| -> HttpResult<SinkList> {
-            change(&sinks, request).map_err(super::config::refusal)?;
+            change(&sinks, request)?;
             let history = history.as_ref().and_then(|history| history.usage().ok())
                 .map(|it| HistoryUsage { bytes: it.bytes, bytes_max: it.bytes_max, days: it.days, days_max: it.days_max });
             let list = sinks.list();
@@ -34,16 +34,16 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
     };
     routes.add_blocking("GET /sinks", Full(SystemRead), with(|_, _| Ok(())), "List sinks and their progress");
     add_change(routes, "POST /sinks/{name}/pause", Suspend, with(pause), "Pause a sink for at most a day").query(&["seconds"]);
-    let resume = with(|sinks, request| sinks.resume(&request.parameter));
+    let resume = with(|sinks, request| sinks.resume(&request.parameter).map_err(refusal));
     add_change(routes, "POST /sinks/{name}/resume", Resume, resume, "Resume a sink");
-    let skip = with(|sinks, request| sinks.skip(&request.parameter));
+    let skip = with(|sinks, request| sinks.skip(&request.parameter).map_err(refusal));
     add_change(routes, "POST /sinks/{name}/skip", Update, skip, "Allow a sink to skip records instead of applying backpressure");
-    let remove = with(|sinks, request| sinks.remove(&request.parameter));
+    let remove = with(|sinks, request| sinks.remove(&request.parameter).map_err(refusal));
     add_change(routes, "POST /sinks/{name}/remove", Delete, remove,
         "Remove a sink. Exported data is kept, but removing `history` deletes this broker's history");
-    let add = with(|sinks, request| sinks.add(&request.parameter, settings(request)?));
+    let add = with(|sinks, request| sinks.add(&request.parameter, request.json()?).map_err(refusal));
     add_change(routes, "POST /sinks/{name}", Create, add, "Add a sink").accepts::<Value>();
-    let change = with(|sinks, request| sinks.change(&request.parameter, &settings(request)?));
+    let change = with(|sinks, request| sinks.change(&request.parameter, &request.json()?).map_err(refusal));
     add_change(routes, "POST /sinks/{name}/change", Update, change, "Change the settings of a sink").accepts::<Value>();
     let definition = bind(sinks, |sinks, request| sinks.definition(&request.parameter).map_err(failed));
     routes.add_blocking("GET /sinks/{name}/settings", Full(SystemChange), definition, "Get the settings of a sink").dry_run();
@@ -59,11 +59,7 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
 }
 
 fn failed(error: ExporterError) -> HttpResponse {
-    super::config::refusal(error.into())
-}
-
-fn settings(request: &AdminRequest) -> Result<Value, String> {
-    serde_json::from_slice(&request.body).map_err(|error| format!("the body is not valid JSON: {error}"))
+    refusal(error.into())
 }
 
 fn dead_letters(sinks: &Arc<Exporters>, request: &AdminRequest) -> HttpResult<DeadLetterList> {
@@ -97,10 +93,11 @@ fn replay(sinks: &Arc<Exporters>, request: &AdminRequest) -> HttpResult<ReplayPr
     })
 }
 
-fn pause(sinks: &Exporters, request: &AdminRequest) -> Result<(), MetadataError> {
+fn pause(sinks: &Exporters, request: &AdminRequest) -> HttpResult<()> {
     let seconds =
         request.query.number("seconds").ok().filter(|_| request.query.names().all(|name| name == "seconds"));
-    let seconds =
-        seconds.ok_or_else(|| "seconds must be an integer".to_owned())?.unwrap_or(PAUSE_SECONDS_DEFAULT);
-    sinks.pause(&request.parameter, Duration::from_secs(seconds))
+    let seconds = seconds
+        .ok_or_else(|| HttpResponse::error(400, "seconds must be an integer"))?
+        .unwrap_or(PAUSE_SECONDS_DEFAULT);
+    sinks.pause(&request.parameter, Duration::from_secs(seconds)).map_err(refusal)
 }

@@ -23,7 +23,7 @@ use tidemill_rest::{
     RecordSource, Routes, TailRequest, TextSource,
 };
 
-use crate::routes::{add_change, bind, body};
+use crate::routes::{add_change, bind};
 
 const UNAVAILABLE: &str =
     "This broker is a standby and serves no clients until it is promoted; see `tidemill standby status`";
@@ -92,7 +92,7 @@ fn routes(standby: &Arc<Standby>) -> Routes {
     let mut routes = Routes::without_clients(UNAVAILABLE);
     let own = Arc::clone(standby);
     declare_status(&mut routes, move |_| Ok(own.status()));
-    let check = bind(standby, |own, request| own.check(body(request)?).map_err(conflict));
+    let check = bind(standby, |own, request| own.check(request.json()?).map_err(conflict));
     routes
         .add_blocking(
             "POST /standby/check",
@@ -102,7 +102,7 @@ fn routes(standby: &Arc<Standby>) -> Routes {
         )
         .accepts::<RecoveryPoint>();
     let accept =
-        bind(standby, |own, request| own.accept(&body(request)?).map_err(conflict).map(|()| NoContent));
+        bind(standby, |own, request| own.accept(&request.json()?).map_err(conflict).map(|()| NoContent));
     add_change(&mut routes, "PUT /standby/promotion", Update, accept, "Promote this standby broker")
         .accepts::<Promotion>();
     routes

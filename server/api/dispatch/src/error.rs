@@ -286,6 +286,8 @@ pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
         ApiError { instance_key: is_created.then_some(answer.key), job_key, ..ApiError::new(code, text) };
     match answer.rejection_type {
         RejectionType::ExceededBatchRecordSize => error.because(Reason::TooLarge),
+        // The status is NOT_FOUND, as in Zeebe, although the incident exists.
+        _ if job_key.is_some() => error.because(Reason::InvalidState),
         _ if answer.message.ends_with(KEY_REUSED) => error.because(Reason::IdempotencyKeyReused),
         _ => error,
     }

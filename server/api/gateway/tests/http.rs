@@ -39,9 +39,8 @@ async fn each_route_answers() {
     check("GET", "/records?partition=3", "", 404, elsewhere).await;
     let nowhere = "Expected to find a topic named 'a', but no such topic exists\n";
     check("GET", "/records?partition=1&topic=a", "", 404, nowhere).await;
-    let topics = json!({"topics": [{"name": "default", "partitions": [1, 2], "replicationFactor": 1, "tenant": "",
-        "placement": null}]});
-    check("GET", "/topics", "", 200, &topics.to_string()).await;
+    let topics = r#"{"topics":[{"name":"default","partitions":[1,2],"replicationFactor":1,"tenant":"","placement":null}]}"#;
+    check("GET", "/topics", "", 200, topics).await;
     check("POST", "/topics?partitions=2", "", 400, "'name' is missing\n").await;
     let copies = "the replication factor must be between 1 and the number of brokers (1), but was 3\n";
     check("POST", "/topics?name=a&replication_factor=3", "", 400, copies).await;

@@ -9,6 +9,7 @@ use tidemill_cluster::topology::TopologySource;
 use tidemill_dispatch::auth::{AuthRecheck, Client, Guard, Principal};
 use tidemill_dispatch::error::exhausted;
 use tidemill_dispatch::{ApiError, ErrorCode, OpenStreams, RequestContext};
+use tidemill_dispatch::{REASON_HEADER, Reason};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -104,6 +105,9 @@ impl ClientServices {
             // tonic reports a message over the limit as OUT_OF_RANGE. Clients of Zeebe expect RESOURCE_EXHAUSTED.
             if let Some(code) = response.headers_mut().get_mut("grpc-status").filter(|code| **code == "11") {
                 *code = HeaderValue::from_static("8");
+                response
+                    .headers_mut()
+                    .insert(REASON_HEADER, HeaderValue::from_static(Reason::TooLarge.name()));
             }
             let has_jobs = headers.rpc.is_some_and(|rpc| rpc.returns_jobs);
             response.map(|body| ResponseBody::new(body, has_jobs, recheck))

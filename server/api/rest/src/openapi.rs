@@ -189,6 +189,10 @@ pub(crate) fn document(routes: &[Route]) -> Value {
     let mut document = OpenApiBuilder::new().info(info).components(Some(components)).build();
     let problem = Content::new(Some(Ref::from_schema_name(ProblemDetail::name())));
     let error = ResponseBuilder::new().description("An error").content(PROBLEM_JSON, problem).build();
+    // The format of these errors depends on the route and on the header `Accept`.
+    let any_error = ResponseBuilder::new()
+        .description(format!("An error; ProblemDetail with `Accept: {PROBLEM_JSON}`"))
+        .build();
     // An ID is the name of a handler. It must be unique, and a new management route must not take that of another.
     let id_of = |route: &Route| {
         route
@@ -204,7 +208,10 @@ pub(crate) fn document(routes: &[Route]) -> Value {
         let mut operation = OperationBuilder::from(description.operation.clone())
             .summary(Some(&route.summary))
             .operation_id(id_of(route).filter(|id| ids.iter().filter(|other| *other == id).count() == 1))
-            .response("default", error.clone());
+            .response(
+                "default",
+                if is_api_path(&route.operation.path) { &error } else { &any_error }.clone(),
+            );
         for name in route.operation.path.split(['{', '}']).skip(1).step_by(2) {
             let parameter =
                 ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path).required(Required::True);
@@ -228,7 +235,14 @@ pub(crate) fn document(routes: &[Route]) -> Value {
 fn refine(schema: &mut Value) {
     match schema {
         Value::Array(items) => return items.iter_mut().for_each(refine),
-        Value::Object(members) => members.values_mut().for_each(refine),
+        Value::Object(members) => {
+            // Generators of clients fail on tuples, and the names of members are always strings.
+            if let Some(Value::Array(items)) = members.remove("prefixItems") {
+                members.insert("items".to_owned(), json!({"anyOf": items}));
+            }
+            members.retain(|name, value| name != "propertyNames" && !(name == "default" && value.is_null()));
+            members.values_mut().for_each(refine);
+        }
         _ => return,
     }
     let mut required = schema["required"].as_array().cloned().unwrap_or_default();
@@ -236,8 +250,8 @@ fn refine(schema: &mut Value) {
     for name in Vec::from_iter(properties.keys().cloned()) {
         let (is_required, property) = (required.iter().any(|it| *it == name), &mut properties[&name]);
         // Such a default only serves to parse the responses of earlier releases.
-        if let Value::Object(keywords) = property {
-            keywords.retain(|keyword, value| keyword != "default" || !(is_required || value.is_null()));
+        if let (Value::Object(keywords), true) = (&mut *property, is_required) {
+            keywords.remove("default");
         }
         // A key that is a number is repeated as a string.
         if is_key_name(&name) && property["format"] == "int64" {

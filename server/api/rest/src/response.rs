@@ -103,6 +103,12 @@ impl HttpResponse {
         Self { status, detail: Some(text.to_string()), ..response }
     }
 
+    /// Changes an error to the format of [`Self::message`].
+    #[must_use]
+    pub fn into_message(self) -> Self {
+        Self { reason: self.reason, ..Self::message(self.status, self.detail.unwrap_or_default()) }
+    }
+
     /// Names a specific reason.
     #[must_use]
     pub fn because(self, reason: Reason) -> Self {

@@ -64,6 +64,7 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
         }
         all = all.route(&operation.path, route.handler);
         table.entry(operation.path.clone()).or_default().push(Arc::new(MatchedRoute {
+            parameters: middleware::Parameters::of(&document, &operation),
             operation,
             metric_label,
             metrics: Default::default(),

@@ -9,6 +9,7 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use bytes::Bytes;
 use http::Method;
+use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::Operation;
 use tidemill_identity::Requirement;
 use tidemill_identity::audit::AuditKind;
@@ -18,7 +19,7 @@ use crate::blocking::Work;
 use crate::extract::{Caller, body_bytes};
 use crate::openapi::{Describe, DescribedHandler, Description};
 use crate::state::{AppState, RestState};
-use crate::{HttpResult, QueryParams, Reply, visibility};
+use crate::{HttpResponse, HttpResult, QueryParams, Reply, visibility};
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
@@ -113,6 +114,23 @@ pub struct AdminRequest {
     pub query: QueryParams,
     /// The body.
     pub body: Bytes,
+}
+
+impl AdminRequest {
+    /// Parses the body, which must be a JSON object. Serde would also read a struct from an array.
+    ///
+    /// # Errors
+    /// Status 400 if it is not one, or does not match `T`.
+    pub fn json<T: serde::de::DeserializeOwned>(&self) -> HttpResult<T> {
+        let parsed = match self.body.trim_ascii_start().first() {
+            Some(b'[') => Err(serde::de::Error::custom("expected an object")),
+            _ => serde_json::from_slice(&self.body),
+        };
+        parsed.map_err(|error| {
+            HttpResponse::error(400, format_args!("the request body is invalid: {error}"))
+                .because(Reason::MalformedRequest)
+        })
+    }
 }
 
 impl Routes {

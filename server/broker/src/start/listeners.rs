@@ -194,7 +194,7 @@ pub(super) fn open(
             .map_err(|error| no_thread("backup", &error))?;
     }
     let mut routes = Routes::default();
-    cluster.declare(&mut routes);
+    cluster.declare(&mut routes, &consumers.exporters);
     backups::declare(&mut routes, &coordinator);
     standby::declare_if_promoted(&mut routes, config.data_dir.join(STANDBY), view, clock)
         .map_err(unusable)?;

@@ -16,7 +16,8 @@ pub(crate) fn declare(routes: &mut Routes) {
     let list = move |_: &AdminRequest| Ok(all(&levels()?.filter()));
     let get = move |request: &AdminRequest| Ok(described(&levels()?.filter(), &request.parameter));
     let set = move |request: &AdminRequest| {
-        let result = levels()?.change(|filter| changed(filter, &request.parameter, &request.body));
+        let change = request.json()?;
+        let result = levels()?.change(|filter| changed(filter, &request.parameter, &change));
         result.map(|()| NoContent).map_err(|error| HttpResponse::error(400, error))
     };
     routes.tag = "Settings";
@@ -38,10 +39,7 @@ fn all(filter: &LogFilter) -> LoggerList {
     LoggerList { levels: LEVELS.iter().map(|level| level.to_uppercase()).collect(), loggers }
 }
 
-/// Sets a logger's level from a request body.
-fn changed(filter: &LogFilter, name: &str, body: &[u8]) -> Result<LogFilter, String> {
-    let change: LoggerChange =
-        serde_json::from_slice(body).map_err(|error| format!("the request body is invalid: {error}"))?;
+fn changed(filter: &LogFilter, name: &str, change: &LoggerChange) -> Result<LogFilter, String> {
     filter
         .with_level((name != ROOT).then_some(name), change.configured_level.as_deref())
         .map_err(|error| error.to_string())
@@ -65,16 +63,13 @@ mod tests {
         );
         assert_eq!(described(&filter, "tidemill_raft::log").effective_level, "DEBUG");
 
-        let after = changed(&filter, "ROOT", br#"{"configuredLevel":"WARN"}"#).unwrap();
+        let to = |level: Option<&str>| LoggerChange { configured_level: level.map(str::to_owned) };
+        let after = changed(&filter, "ROOT", &to(Some("WARN"))).unwrap();
         assert_eq!(after.as_str(), "warn,tidemill_raft=debug");
-        let after = changed(&after, "tidemill_raft", br#"{"configuredLevel":null}"#).unwrap();
+        let after = changed(&after, "tidemill_raft", &to(None)).unwrap();
         assert_eq!(after.as_str(), "warn");
-        for (name, body) in [
-            ("ROOT", "{\"configuredLevel\":\"LOUD\"}"),
-            ("a=b,c", "{\"configuredLevel\":\"INFO\"}"),
-            ("ROOT", "x"),
-        ] {
-            assert!(changed(&after, name, body.as_bytes()).is_err(), "{name} {body}");
+        for (name, level) in [("ROOT", "LOUD"), ("a=b,c", "INFO")] {
+            assert!(changed(&after, name, &to(Some(level))).is_err(), "{name} {level}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Exchanges the shared state, the status of sinks, dead letters and missing log with the other brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -225,7 +225,8 @@ impl Peers {
         responses.filter_map(|(_, response)| read(response)).collect()
     }
 
-    /// Sends a request to every peer. One that is unreachable or responds in another way has an error.
+    /// Sends a request to every member and every reachable former one, which keeps its dead letters.
+    /// One that is unreachable or responds in another way has an error.
     fn collect<T>(
         &self,
         request: &Request,
@@ -233,20 +234,16 @@ impl Peers {
         read: fn(Response) -> Option<T>,
     ) -> Vec<(BrokerId, Result<T, String>)> {
         let mut responses = BTreeMap::from_iter(self.call_all(request, time));
-        let others = self
-            .view
-            .map()
-            .placement()
-            .brokers()
-            .to_vec()
-            .into_iter()
-            .filter(|it| *it != self.view.broker_id());
+        let mut others = BTreeSet::from_iter(responses.keys().copied());
+        others.retain(|broker| self.view.map().placement().has_had(*broker));
+        others
+            .extend(self.view.map().placement().brokers().iter().filter(|it| **it != self.view.broker_id()));
         let result = |broker: BrokerId| match responses.remove(&broker) {
             Some(Ok(response)) => read(response).ok_or_else(|| "the response is invalid".to_owned()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err("the broker is unreachable".to_owned()),
         };
-        others.clone().zip(others.map(result)).collect()
+        others.iter().copied().zip(others.iter().copied().map(result)).collect()
     }
 
     /// The dead letters of a sink on each peer, by broker id.

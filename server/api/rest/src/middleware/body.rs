@@ -79,10 +79,19 @@ impl Drop for Reservation<'_> {
     }
 }
 
+/// The response to a request with a parameter that would be ignored.
+fn refusal(extensions: &http::Extensions, uri: &http::Uri, body: &[u8]) -> Option<Response> {
+    let detail = extensions.get::<Arc<MatchedRoute>>()?.parameters.as_ref()?.violation(uri.query(), body)?;
+    Some(super::error(is_api_path(uri.path()), 400, "INVALID_ARGUMENT", detail))
+}
+
 /// Passes the request on with its complete body.
 pub(crate) async fn buffer_body(budget: &BodyBudget, request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
-        return next.run(request).await;
+        return match refusal(request.extensions(), request.uri(), &[]) {
+            Some(response) => response,
+            None => next.run(request).await,
+        };
     }
     let (head, body) = request.into_parts();
     let operation = head.extensions.get::<Arc<MatchedRoute>>().map(|route| &route.operation);
@@ -95,6 +104,9 @@ pub(crate) async fn buffer_body(budget: &BodyBudget, request: Request, next: Nex
     };
     let (status, title, detail) = match receive(body, bytes_max, budget).await {
         Ok((bytes, reservation)) => {
+            if let Some(response) = refusal(&head.extensions, &head.uri, &bytes) {
+                return response;
+            }
             let mut response = pin!(next.run(Request::from_parts(head, bytes.into())));
             if is_long_lived && reservation.bytes > SMALL_REQUEST_BYTES {
                 if let Ok(response) = tokio::time::timeout(LONG_LIVED_RETENTION, &mut response).await {

@@ -4,6 +4,7 @@ mod body;
 mod forwarded;
 mod observer;
 mod own_names;
+mod parameters;
 mod resource_metadata;
 mod same_site;
 
@@ -14,10 +15,12 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 
+use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use http::Method;
+use http::header::CONNECTION;
+use http::{Method, Version};
 use tidemill_dispatch::auth::{BuiltinCaller, Client, Guard, Operation, Principal, TrustedProxies};
 use tidemill_dispatch::thread_local;
 use tidemill_identity::{Refusal, RefusalKind};
@@ -28,6 +31,7 @@ use crate::v2::is_api_path;
 pub(crate) use body::BodyBudget;
 pub(crate) use observer::Observer;
 pub(crate) use own_names::OwnNames;
+pub(crate) use parameters::Parameters;
 pub(crate) use resource_metadata::{ProtectedResource, publish_metadata};
 
 /// Limit for the method and URI in the audit log.
@@ -37,6 +41,7 @@ const AUDIT_CHARACTERS_MAX: usize = 300;
 #[derive(Debug)]
 pub(crate) struct MatchedRoute {
     pub(crate) operation: Operation,
+    pub(crate) parameters: Option<Parameters>,
     pub(crate) metric_label: String,
     pub(crate) metrics: observer::RouteMetrics,
 }
@@ -108,13 +113,16 @@ pub(crate) async fn authorize(
         return body::buffer_body(budget, request, next).await;
     };
     let is_api = is_api_path(request.uri().path());
+    // The body of a refused request is not read, so the connection cannot be used again.
+    let closes = request.version() == Version::HTTP_11 && !request.body().is_end_stream();
     Box::pin(admit(guard, budget, request, next)).await.unwrap_or_else(|refusal| {
         let (status, title) = match refusal.kind() {
             RefusalKind::Unauthenticated => (401, "Unauthorized"),
             RefusalKind::Forbidden => (403, "FORBIDDEN"),
             RefusalKind::Unavailable => (503, "UNAVAILABLE"),
         };
-        error(is_api, status, title, refusal.to_string())
+        (closes.then_some([(CONNECTION, "close")]), error(is_api, status, title, refusal.to_string()))
+            .into_response()
     })
 }
 

@@ -56,7 +56,7 @@ struct ExpressionRequest {
 #[serde(rename_all = "camelCase")]
 struct ExpressionResponse {
     expression: String,
-    #[schema(value_type = Object)]
+    #[schema(value_type = Value)]
     result: Box<RawValue>,
     warnings: Vec<Warning>,
     #[schema(value_type = Vec<Object>)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_dispatch::query_key;
+use tidemill_dispatch::{Reason, query_key};
 use tidemill_record::query::GetInstance;
 use tidemill_record::query::response::{Instance, Wait};
 use utoipa::ToSchema;
@@ -71,7 +71,11 @@ impl From<Instance> for WaitStatesResponse {
 }
 
 async fn count(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<WaitStatesResponse>> {
-    let instance = query_key(&principal, &GetInstance { key }).await?.parse()?;
+    let instance = match query_key(&principal, &GetInstance { key }).await {
+        // The partitions of other tenants appear not to exist.
+        Err(error) if error.reason == Reason::UnknownPartition => None,
+        response => response?.parse()?,
+    };
     let instance =
         instance.filter(|it| principal.allowed_ids().is_none_or(|ids| ids.contains(&it.bpmn_process_id)));
     // Camunda's clients expect no 404 here.

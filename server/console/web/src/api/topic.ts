@@ -23,5 +23,5 @@ export function chooseTopic(name: string): void {
 
 /** The header that names the topic for a request. The cluster page shows all topics. */
 export function topicHeader(path: string): Record<string, string> {
-  return topic() === "" || path.startsWith("/") || path === "topology" ? {} : { "tidemill-topic": topic() };
+  return topic() === "" || /^(\/(?!actuator\/clock)|topology$)/.test(path) ? {} : { "tidemill-topic": topic() };
 }

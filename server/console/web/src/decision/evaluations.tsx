@@ -26,7 +26,7 @@ export function EvaluationRows({ items, sort, chosen }: { items: Evaluation[]; s
           <td class="message">
             {item.evaluationFailure ? <span class="bad clamped">{item.evaluationFailure}</span> : <code class="clamped">{item.result}</code>}
           </td>
-          <td>{item.processInstanceKey ? <InstanceLink of={item.processInstanceKey} /> : text.common.none}</td>
+          <td>{item.processInstanceKey && item.processInstanceKey !== "-1" ? <InstanceLink of={item.processInstanceKey} /> : text.common.none}</td>
           <td>
             <Time at={item.evaluationDate} />
           </td>

@@ -92,7 +92,7 @@ function Result({ outcome, failure, stored }: { outcome?: Outcome; failure: stri
       {stored && (
         <p class="hint">
           <Time at={stored.evaluationDate} />
-          {stored.processInstanceKey && (
+          {stored.processInstanceKey && stored.processInstanceKey !== "-1" && (
             <>
               {" "}
               · {text.columns.instance} <InstanceLink of={stored.processInstanceKey} />

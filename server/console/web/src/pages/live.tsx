@@ -6,6 +6,7 @@ import { address, href, refine } from "../shell/address";
 import { type Problem, get, problemOf } from "../api";
 import { tidemill } from "../api/command";
 import { isLive } from "../api/live";
+import { topic } from "../api/topic";
 import { Choice, CopyAs, Empty, InstanceLink, Trouble, Typed, ago } from "../ui/parts";
 import { type LogRecord, RecordRows } from "../ui/records";
 import { text } from "../text";
@@ -25,7 +26,7 @@ const TYPES = [
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 function tailPath(filters: Record<string, string>, cursor: string): `/records/tail?${string}` {
-  const set = Object.entries({ ...filters, after: cursor }).filter(([, value]) => value !== "");
+  const set = Object.entries({ ...filters, topic: topic(), after: cursor }).filter(([, value]) => value !== "");
   return `/records/tail?${new URLSearchParams([...set, ["wait_ms", String(WAIT_MS)]]).toString()}`;
 }
 

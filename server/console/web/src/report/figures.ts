@@ -11,7 +11,6 @@ export type Distribution = Record<Measure, number>;
 
 export type Tally = Api["ReportTally"];
 export type Outcome = Api["ReportOutcome"];
-export type StepFigures = Api["ReportStep"];
 export type Group = Api["ReportGroup"];
 
 export interface Period {

@@ -293,7 +293,8 @@ async fn create(
     let mut operation = operation.into();
     let instances = match operation.operation_type {
         BatchOperationType::ResolveIncident => options.filter.unwrap_or_default(),
-        _ => validate(|checks| checks.required("filter", options.filter))?,
+        _ => validate(|checks| checks.required("filter", options.filter))
+            .map_err(|problem| Problem { reason: Reason::EmptyFilter, ..problem })?,
     };
     let criteria = Criteria { operation: operation.operation_type, instances, incidents: options.incidents };
     let filters = parse_filters(&criteria)?;
