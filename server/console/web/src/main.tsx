@@ -18,7 +18,7 @@ import { Bar, type PageName, StandbyBar, home } from "./shell/navigation";
 import { Incidents } from "./pages/incidents";
 import { Overview } from "./pages/overview";
 import { Processes } from "./pages/processes";
-import { Dialog, Empty, Notices } from "./ui/parts";
+import { CloseButton, Dialog, Empty, Notices } from "./ui/parts";
 import { ChangePassword } from "./shell/password";
 import { isLoginAsked, lastName, loadSession, session } from "./api/session";
 import { isTasksOnly } from "./shell/tasks-only";
@@ -105,9 +105,11 @@ function Content() {
   }
 }
 
+const closeDialog = () => (opened.value = undefined);
+
 function Keys() {
   return (
-    <Dialog title={text.keys.title} onClose={() => (opened.value = undefined)}>
+    <Dialog title={text.keys.title} onClose={closeDialog}>
       <dl class="keys">
         {[...(isTasksOnly() ? [] : text.keys.operator), ...text.keys.list].map(([key, what]) => (
           <div key={key}>
@@ -122,9 +124,7 @@ function Keys() {
         <button type="button" onClick={toggleLetters}>
           {hasLetters.value ? text.keys.off : text.keys.on}
         </button>
-        <button type="button" onClick={() => (opened.value = undefined)}>
-          {text.common.close}
-        </button>
+        <CloseButton label={text.common.close} onClose={closeDialog} />
       </p>
     </Dialog>
   );
@@ -159,9 +159,9 @@ function Console() {
       </main>
       <Notices />
       {!isStandby && <DropZone />}
-      {opened.value === "finder" && <Finder onClose={() => (opened.value = undefined)} />}
+      {opened.value === "finder" && <Finder onClose={closeDialog} />}
       {opened.value === "keys" && <Keys />}
-      {opened.value === "password" && <ChangePassword onClose={() => (opened.value = undefined)} />}
+      {opened.value === "password" && <ChangePassword onClose={closeDialog} />}
       {isLoginAsked.value && <Login />}
     </>
   );

@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import { address } from "../shell/address";
 import { type Call, type Page, ask, search, searchCall } from "../api";
 import { useData } from "../api/live";
-import { Act, Dialog, Loaded, May, More, Typed } from "../ui/parts";
+import { Act, CloseButton, Dialog, Loaded, May, More, Typed } from "../ui/parts";
 import { limitOf } from "../api/query";
 import { Confirm, Opener } from "../ui/request";
 import { session } from "../api/session";
@@ -65,9 +65,7 @@ function Picker({ kind, pathTo, assigned, onClose }: Side & { assigned: string[]
         }}
       </Loaded>
       <p class="actions end">
-        <button type="button" onClick={onClose}>
-          {text.common.cancel}
-        </button>
+        <CloseButton onClose={onClose} />
       </p>
     </Dialog>
   );

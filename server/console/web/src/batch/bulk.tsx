@@ -10,7 +10,7 @@ import {
   passed, prepareBatches, watched,
 } from "./operations";
 import { refresh, useData } from "../api/live";
-import { Act, CopyAs, Dialog, InstanceLink, Trouble } from "../ui/parts";
+import { Act, CloseButton, CopyAs, Dialog, InstanceLink, Trouble } from "../ui/parts";
 import { may, mayForAll } from "../api/session";
 import { named, formatted, text } from "../text";
 
@@ -140,9 +140,7 @@ export function BatchDialog(props: {
       )}
       <p class="actions end">
         {calls && hasBatches() && <CopyAs calls={calls.map((call) => ({ ...call, body: { ...(call.body as Body), pace } }))} />}
-        <button type="button" onClick={onClose}>
-          {common.close}
-        </button>
+        <CloseButton label={common.close} onClose={onClose} />
         <Act kind={what === "cancellation" || what === "deletion" ? "danger" : "main"} do={start} disabled={count === 0 || failsEverywhere}>
           {batches.start}
         </Act>
@@ -273,11 +271,7 @@ function ProgressBar(props: { batch: Progress; link?: string; onChange: (change:
       )}
       {batch.state === "ACTIVE" && <Act do={act("suspension")}>{batches.suspend}</Act>}
       {!hasEnded && <Act kind="quiet" do={act("cancellation")}>{batches.cancel}</Act>}
-      {hasEnded && (
-        <button type="button" onClick={props.onClose}>
-          {common.close}
-        </button>
-      )}
+      {hasEnded && <CloseButton label={common.close} onClose={props.onClose} />}
       {props.children}
     </div>
   );

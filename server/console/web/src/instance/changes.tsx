@@ -6,9 +6,10 @@ import { type Call, type Instance, ask } from "../api";
 import { tidemill } from "../api/command";
 import { late } from "../ui/late";
 import type { Model } from "../diagram/model";
-import { Act, CopyAs, Dialog, tell } from "../ui/parts";
+import { Act, Dialog } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
+import { SendActions } from "../ui/request";
 
 export interface Change {
   instance: Instance;
@@ -16,37 +17,18 @@ export interface Change {
   onClose: () => void;
 }
 
-export function Buttons(props: { call?: Call; command?: string; name: string; told: string; isDanger?: boolean; onClose: () => void }) {
-  const { call, name, onClose } = props;
-  const act = async () => {
-    await ask(call!);
-    onClose();
-    tell(props.told);
-  };
-  return (
-    <p class="actions end">
-      {call && <CopyAs command={props.command} calls={[call]} />}
-      <button type="button" onClick={onClose}>
-        {text.common.close}
-      </button>
-      <Act kind={props.isDanger ? "danger" : "main"} do={act} disabled={!call}>
-        {name}
-      </Act>
-    </p>
-  );
-}
-
 function Cancel({ instance: { processInstanceKey: key }, onClose }: Change) {
   const call: Call = { method: "POST", path: `process-instances/${key}/cancellation` };
   return (
     <Dialog title={text.instance.cancel} onClose={onClose}>
       <p>{text.instance.cancelAsk}</p>
-      <Buttons
+      <SendActions
         call={call}
         command={tidemill("cancel", key)}
-        name={text.instance.cancel}
-        told={text.instance.cancelled}
+        action={text.instance.cancel}
+        done={text.instance.cancelled}
         isDanger
+        closeLabel={text.common.close}
         onClose={onClose}
       />
     </Dialog>

@@ -11,7 +11,8 @@ import { Choice, Dialog, Loaded, Trouble } from "../ui/parts";
 import { Warnings, useInstancePlan } from "./plan";
 import { text } from "../text";
 import { versionOptions } from "../process/version-options";
-import { Buttons, type Change } from "./changes";
+import type { Change } from "./changes";
+import { SendActions } from "../ui/request";
 
 function Plan({ instance, model, target, to, onClose }: Change & { target: string; to: Model }) {
   const [choices, setChoices] = useState(NO_CHOICES);
@@ -32,11 +33,12 @@ function Plan({ instance, model, target, to, onClose }: Change & { target: strin
         </p>
       )}
       {plan && <Warnings warnings={plan.warnings} name={name} />}
-      <Buttons
+      <SendActions
         call={plan && !plan.rejection ? call : undefined}
         command={tidemill("migrate", key, "--to", target, ...migrationOptions(choices))}
-        name={text.migrate.title}
-        told={text.migrate.done}
+        action={text.migrate.title}
+        done={text.migrate.done}
+        closeLabel={text.common.close}
         onClose={onClose}
       />
     </>
@@ -76,7 +78,12 @@ export function MigrateInstance(change: Change) {
               {target ? (
                 <Target key={target.processDefinitionKey} {...change} target={target.processDefinitionKey} />
               ) : (
-                <Buttons name={text.migrate.title} told={text.migrate.done} onClose={onClose} />
+                <SendActions
+                  action={text.migrate.title}
+                  done={text.migrate.done}
+                  closeLabel={text.common.close}
+                  onClose={onClose}
+                />
               )}
             </>
           );

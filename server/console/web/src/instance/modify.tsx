@@ -2,14 +2,15 @@
 
 import { useEffect, useState } from "preact/hooks";
 
-import { type Call, ask } from "../api";
+import type { Call } from "../api";
 import { JsonField, fault } from "../ui/json";
 import { type Model, type ModelElement, isFlowNode, isReachable } from "../diagram/model";
-import { Act, Choice, CopyAs, Field, Trouble, tell } from "../ui/parts";
+import { Choice, Field, Trouble } from "../ui/parts";
 import { Warnings, useInstancePlan } from "./plan";
 import { text } from "../text";
 import type { Draft } from "./draft";
 import { type Change, type Token, grouped, instructions, movesOf, tokensAt } from "./modification";
+import { SendActions } from "../ui/request";
 
 interface Props {
   instance: string;
@@ -113,11 +114,6 @@ export function ModifyPanel(props: Props) {
   useEffect(() => {
     if (added.join() !== (draft.added ?? []).join()) onDraft({ ...draft, added });
   });
-  const apply = async () => {
-    await ask(call);
-    onDraft(undefined);
-    tell(endsInstance ? text.instance.cancelled : move.done);
-  };
   return (
     <section class="panel modify" aria-label={move.panel}>
       <h2>{move.panel}</h2>
@@ -161,15 +157,14 @@ export function ModifyPanel(props: Props) {
           <JsonField label={move.variables} value={variables} isObject onValue={setVariables} />
         </details>
       )}
-      <p class="actions end">
-        {isValid && <CopyAs calls={[call]} />}
-        <button type="button" onClick={() => onDraft(undefined)}>
-          {move.discard}
-        </button>
-        <Act kind={endsInstance ? "danger" : "main"} do={apply} disabled={!isValid}>
-          {endsInstance ? text.instance.cancel : move.apply}
-        </Act>
-      </p>
+      <SendActions
+        call={isValid ? call : undefined}
+        action={endsInstance ? text.instance.cancel : move.apply}
+        done={endsInstance ? text.instance.cancelled : move.done}
+        isDanger={endsInstance}
+        closeLabel={move.discard}
+        onClose={() => onDraft(undefined)}
+      />
     </section>
   );
 }

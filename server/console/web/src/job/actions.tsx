@@ -2,11 +2,12 @@
 
 import { useState } from "preact/hooks";
 
-import { type Call, type Job, RawJson, ask } from "../api";
+import { type Call, type Job, RawJson } from "../api";
 import { JsonField, fault } from "../ui/json";
 import type { Named } from "../diagram/names";
-import { Act, Choice, CopyAs, Dialog, Field, tell } from "../ui/parts";
+import { Choice, Dialog, Field } from "../ui/parts";
 import { text } from "../text";
+import { SendActions } from "../ui/request";
 
 const ACTIONS = ["complete", "retries", "priority", "timeout", "fail", "error"] as const;
 type Action = (typeof ACTIONS)[number];
@@ -55,11 +56,6 @@ export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => v
   const write = (change: Partial<Written>) => setWritten({ ...written, ...change });
   const { job: words, common } = text;
   const call = action && callOf(job, action, written);
-  const act = async () => {
-    await ask(call!);
-    onClose();
-    tell(words.done);
-  };
   return (
     <Dialog title={`${job.elementName} (${job.type})`} onClose={onClose}>
       <Choice
@@ -97,15 +93,7 @@ export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => v
       {(action === "complete" || action === "error") && (
         <JsonField label={text.job.result} value={written.variables} isObject onValue={(variables) => write({ variables })} />
       )}
-      <p class="actions end">
-        {call && <CopyAs calls={[call]} />}
-        <button type="button" onClick={onClose}>
-          {common.cancel}
-        </button>
-        <Act kind="main" do={act} disabled={!call}>
-          {action ? words.actions[action] : words.act}
-        </Act>
-      </p>
+      <SendActions call={call} action={action ? words.actions[action] : words.act} done={words.done} onClose={onClose} />
     </Dialog>
   );
 }

@@ -7,10 +7,11 @@ import { address } from "../shell/address";
 import { type Json, type Call, type Page, RawJson, ask, get, search } from "../api";
 import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
-import { refresh, useData } from "../api/live";
-import { Act, CopyAs, Dialog, Empty, Field, Loaded, May, Message, More, Row, Table, Take, tell } from "../ui/parts";
+import { useData } from "../api/live";
+import { Act, Dialog, Empty, Field, Loaded, May, Message, More, Row, Table, Take, tell } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { text } from "../text";
+import { SendActions } from "../ui/request";
 
 const ROWS = 100;
 
@@ -25,17 +26,16 @@ function Edit({ stored, onClose }: { stored: ClusterVariable | null; onClose: ()
   const [name, setName] = useState(stored?.name ?? "");
   const [tenant, setTenant] = useState(stored?.tenantId ?? "");
   const [json, setJson] = useState(stored?.value ?? "{}");
-  const isValid = name !== "" && !fault(json, false);
-  const value = new RawJson(isValid ? json : "null");
-  const call: Call = stored
+  const value = new RawJson(json);
+  const request: Call = stored
     ? { method: "PUT", path: pathOf(stored), body: { value, metadata: stored.metadata as Json } }
     : { method: "POST", path: scopePath(tenant), body: { name, value } };
+  const call = name !== "" && !fault(json, false) ? request : undefined;
   const command = tidemill("cluster-variable", "set", name, json, ...(tenant ? ["--tenant", tenant] : []));
-  const send = (request: Call, done: string) => async () => {
-    await ask(request);
+  const remove = (variable: ClusterVariable) => async () => {
+    await ask({ method: "DELETE", path: pathOf(variable) });
     onClose();
-    refresh();
-    tell(done);
+    tell(labels.removed);
   };
   return (
     <Dialog title={stored ? labels.edit : labels.add} onClose={onClose}>
@@ -46,16 +46,9 @@ function Edit({ stored, onClose }: { stored: ClusterVariable | null; onClose: ()
         <input value={tenant} readOnly={stored !== null} onInput={(event) => setTenant(event.currentTarget.value)} />
       </Field>
       <JsonField label={labels.value} value={json} onValue={setJson} />
-      <p class="actions end">
-        {isValid && <CopyAs command={command} calls={[call]} />}
-        {stored && <Act do={send({ method: "DELETE", path: pathOf(stored) }, labels.removed)}>{labels.remove}</Act>}
-        <button type="button" onClick={onClose}>
-          {text.common.cancel}
-        </button>
-        <Act kind="main" do={send(call, labels.saved)} disabled={!isValid}>
-          {text.common.save}
-        </Act>
-      </p>
+      <SendActions call={call} command={command} action={text.common.save} done={labels.saved} onClose={onClose}>
+        {stored && <Act do={remove(stored)}>{labels.remove}</Act>}
+      </SendActions>
     </Dialog>
   );
 }

@@ -6,7 +6,7 @@ import type { Api } from "../api/types";
 import { type Topology, ask, get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { Act, Choice, CopyAs, Dialog, Loaded, Table, Time, bytes, tell } from "../ui/parts";
+import { Act, Choice, CloseButton, CopyAs, Dialog, Loaded, Table, Time, bytes, tell } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 
@@ -61,7 +61,7 @@ type Partition = ClusterState["partitions"][number];
 function MoveLeader({ of, onClose }: { of: Partition; onClose: () => void }) {
   const others = of.replicas.filter((broker) => broker !== of.leader);
   const [to, setTo] = useState(String(others[0] ?? ""));
-  const { cluster, common } = text;
+  const { cluster } = text;
   const move = async () => {
     await ask({ method: "POST", path: `/cluster/transfer?partition=${of.partition}&to=${to}` });
     onClose();
@@ -73,9 +73,7 @@ function MoveLeader({ of, onClose }: { of: Partition; onClose: () => void }) {
       <Choice label={text.columns.broker} value={to} options={others.map((one) => [String(one), String(one)])} onValue={setTo} />
       <p class="actions end">
         <CopyAs command={tidemill("cluster", "transfer", "--partition", String(of.partition), "--to", to)} />
-        <button type="button" onClick={onClose}>
-          {common.cancel}
-        </button>
+        <CloseButton onClose={onClose} />
         <Act kind="main" do={move} disabled={to === ""}>
           {cluster.move}
         </Act>

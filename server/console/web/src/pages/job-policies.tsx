@@ -6,7 +6,7 @@ import type { Api } from "../api/types";
 import { href } from "../shell/address";
 import { type Call, ask, get, problemOf } from "../api";
 import { tidemill } from "../api/command";
-import { refresh, useData } from "../api/live";
+import { useData } from "../api/live";
 import { Act, CopyAs, Empty, Loaded, May, Table } from "../ui/parts";
 import { Confirm, Opener, RequestDialog, TextField } from "../ui/request";
 import { type Permission, may } from "../api/session";
@@ -130,7 +130,7 @@ function Actions(stored: Stored) {
   return (
     <td class="actions end">
       <May do={kind.permission}>
-        <Act kind="quiet" do={() => ask({ method: "POST", path: `${path}/${action}` }).then(refresh)}>
+        <Act kind="quiet" do={() => ask({ method: "POST", path: `${path}/${action}` })}>
           {text.policies[action]}
         </Act>
         <Opener name={text.policies.edit} kind="quiet">

@@ -3,16 +3,17 @@
 import { useState } from "preact/hooks";
 
 import { address } from "../shell/address";
-import { type Call, RawJson, ask, search } from "../api";
+import { type Call, RawJson, search } from "../api";
 import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
-import { Act, CopyAs, Dialog, Empty, Field, InstanceLink, Loaded, May, More, Row, Table, Take, Time, tell } from "../ui/parts";
+import { Dialog, Empty, Field, InstanceLink, Loaded, May, More, Row, Table, Take, Time } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { may } from "../api/session";
 import { text } from "../text";
 import { Timers } from "./timers";
+import { SendActions } from "../ui/request";
 
 const ROWS = 100;
 
@@ -27,34 +28,27 @@ function Publish({ message, onClose }: { message: Message; onClose: () => void }
   const [businessId, setBusinessId] = useState("");
   const [seconds, setSeconds] = useState(0);
   const [variables, setVariables] = useState("{}");
+  const { messages } = text;
   const isRight = name.trim() !== "" && !fault(variables, true);
-  const sent = new RawJson(isRight ? variables : "{}");
-  const call: Call = {
-    method: "POST",
-    path: "messages/publication",
-    body: { name, correlationKey, businessId: businessId || undefined, timeToLive: seconds * 1_000, variables: sent },
-  };
+  const sent = new RawJson(variables);
+  const body = { name, correlationKey, businessId: businessId || undefined, timeToLive: seconds * 1_000, variables: sent };
+  const call: Call | undefined = isRight ? { method: "POST", path: "messages/publication", body } : undefined;
   const command = tidemill(
     "publish", name, "--correlation-key", correlationKey, "--time-to-live", String(seconds), "--variables", variables,
     ...(businessId ? ["--business-id", businessId] : []),
   );
-  const publish = async () => {
-    await ask(call);
-    onClose();
-    tell(text.messages.published);
-  };
   return (
-    <Dialog title={text.messages.publish} onClose={onClose}>
-      <Field label={text.messages.name}>
+    <Dialog title={messages.publish} onClose={onClose}>
+      <Field label={messages.name}>
         <input value={name} onInput={(event) => setName(event.currentTarget.value)} />
       </Field>
-      <Field label={text.messages.key}>
+      <Field label={messages.key}>
         <input value={correlationKey} onInput={(event) => setCorrelationKey(event.currentTarget.value)} />
       </Field>
       <Field label={text.columns.businessId}>
         <input value={businessId} onInput={(event) => setBusinessId(event.currentTarget.value)} />
       </Field>
-      <Field label={text.messages.seconds}>
+      <Field label={messages.seconds}>
         <input
           type="number"
           min={0}
@@ -62,16 +56,8 @@ function Publish({ message, onClose }: { message: Message; onClose: () => void }
           onInput={(event) => setSeconds(Math.max(0, event.currentTarget.valueAsNumber || 0))}
         />
       </Field>
-      <JsonField label={text.messages.variables} value={variables} isObject onValue={setVariables} />
-      <p class="actions end">
-        {isRight && <CopyAs command={command} calls={[call]} />}
-        <button type="button" onClick={onClose}>
-          {text.common.cancel}
-        </button>
-        <Act kind="main" do={publish} disabled={!isRight}>
-          {text.messages.publish}
-        </Act>
-      </p>
+      <JsonField label={messages.variables} value={variables} isObject onValue={setVariables} />
+      <SendActions call={call} command={command} action={messages.publish} done={messages.published} onClose={onClose} />
     </Dialog>
   );
 }

@@ -10,7 +10,7 @@ import { Findings, useFindings } from "../process/findings";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
 import { type Model, hasNoneStart, readModel } from "../diagram/model";
-import { Act, Choice, CopyAs, Dialog, Empty, Loaded, May, Row, Table, Tabs, millis, tell } from "../ui/parts";
+import { Act, Choice, CloseButton, CopyAs, Dialog, Empty, Loaded, May, Row, Table, Tabs, millis, tell } from "../ui/parts";
 import { runningByVersion } from "../process/running";
 import { type Passed, type Span, durations, isSpan, mean, spanOptions } from "../report/spans";
 import { Start } from "../process/start";
@@ -149,9 +149,7 @@ function Delete({ definition, onClose }: { definition: Definition; onClose: () =
       </Loaded>
       <p class="actions end">
         <CopyAs calls={[call]} />
-        <button type="button" onClick={onClose}>
-          {text.common.cancel}
-        </button>
+        <CloseButton onClose={onClose} />
         <Act kind="danger" do={act} disabled={!running.value}>
           {text.processes.delete(`v${version}`)}
         </Act>

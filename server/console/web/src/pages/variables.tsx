@@ -2,15 +2,16 @@
 
 import { useState } from "preact/hooks";
 
-import { type Call, type Instance, RawJson, type Step, type Variable, ask, get, searchAll } from "../api";
+import { type Call, type Instance, RawJson, type Step, type Variable, get, searchAll } from "../api";
 import { isMasked } from "../form/data";
 import { clock } from "../instance/travel";
 import { type Changed, variablesAt } from "../instance/values";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, CopyAs, Dialog, Field, Loaded, Table, copy, tell } from "../ui/parts";
+import { Act, Dialog, Field, Loaded, Table, copy } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
+import { SendActions } from "../ui/request";
 
 const VARIABLES_MAX = 2_000;
 /** Earlier values that are listed. */
@@ -29,16 +30,9 @@ function Editor({ draft, taken, onClose }: { draft: Draft; taken: string[]; onCl
   const [value, setValue] = useState(draft.value);
   const isTaken = draft.isNew && taken.includes(name.trim());
   const isRight = name.trim() !== "" && !isTaken && !fault(value, false) && (draft.isNew || value !== draft.value);
-  const call: Call = {
-    method: "PUT",
-    path: `element-instances/${draft.scope}/variables`,
-    body: { variables: { [name.trim()]: new RawJson(isRight ? value : "null") }, local: true },
-  };
-  const save = async () => {
-    await ask(call);
-    onClose();
-    tell(text.instance.saved(name));
-  };
+  const body = { variables: { [name.trim()]: new RawJson(value) }, local: true };
+  const path = `element-instances/${draft.scope}/variables`;
+  const call: Call | undefined = isRight ? { method: "PUT", path, body } : undefined;
   return (
     <Dialog title={draft.isNew ? text.instance.add : draft.name} onClose={onClose}>
       {draft.isNew && (
@@ -48,15 +42,7 @@ function Editor({ draft, taken, onClose }: { draft: Draft; taken: string[]; onCl
       )}
       {isTaken && <p class="trouble">{text.instance.taken}</p>}
       <JsonField label={text.columns.value} value={value} onValue={setValue} />
-      <p class="actions end">
-        {isRight && <CopyAs calls={[call]} />}
-        <button type="button" onClick={onClose}>
-          {text.common.cancel}
-        </button>
-        <Act kind="main" do={save} disabled={!isRight}>
-          {text.common.save}
-        </Act>
-      </p>
+      <SendActions call={call} action={text.common.save} done={text.instance.saved(name)} onClose={onClose} />
     </Dialog>
   );
 }

@@ -6,7 +6,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { href } from "../shell/address";
 import { deploy } from "../api";
 import { tidemill } from "../api/command";
-import { Act, CopyAs, Dialog, tell } from "../ui/parts";
+import { Act, CloseButton, CopyAs, Dialog, tell } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 import { needsTopic } from "../api/topic";
@@ -42,9 +42,7 @@ function Warnings() {
         </p>
       ))}
       <p class="actions end">
-        <button type="button" onClick={close}>
-          {text.common.close}
-        </button>
+        <CloseButton label={text.common.close} onClose={close} />
       </p>
     </Dialog>
   );
@@ -109,9 +107,7 @@ export function DropZone() {
           {files.length > 1 && <p class="hint">{text.processes.deployTogether}</p>}
           <p class="actions end">
             <CopyAs command={tidemill("deploy", ...files.map((file) => file.name))} />
-            <button type="button" onClick={close}>
-              {text.common.cancel}
-            </button>
+            <CloseButton onClose={close} />
             <Act kind="main" do={go} disabled={needsTopic()}>
               {text.processes.deploy}
             </Act>

@@ -10,7 +10,7 @@ import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
-import { Act, CopyAs, Dialog, Loaded, tell } from "../ui/parts";
+import { Act, CloseButton, CopyAs, Dialog, Loaded, tell } from "../ui/parts";
 import { TextField } from "../ui/request";
 import { text } from "../text";
 
@@ -44,9 +44,7 @@ function WithForm({ definition, onClose, onOther, schema }: Way & { schema: stri
       <button type="button" class="quiet" onClick={onOther}>
         {text.processes.withJson}
       </button>
-      <button type="button" onClick={onClose}>
-        {text.common.cancel}
-      </button>
+      <CloseButton onClose={onClose} />
     </StartEditor>
   );
 }
@@ -68,9 +66,7 @@ function WithJson({ definition, onClose, onOther, variables: first }: Way & { va
             {text.processes.withForm}
           </button>
         )}
-        <button type="button" onClick={onClose}>
-          {text.common.cancel}
-        </button>
+        <CloseButton onClose={onClose} />
         <Act kind="main" do={() => start(call, onClose)} disabled={!isRight}>
           {text.processes.go}
         </Act>

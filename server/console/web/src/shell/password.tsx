@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 
 import { problemOf } from "../api";
 import { Refusal } from "./login";
-import { Dialog, Field, tell } from "../ui/parts";
+import { CloseButton, Dialog, Field, tell } from "../ui/parts";
 import { changePassword } from "../api/session";
 import { text } from "../text";
 
@@ -50,9 +50,7 @@ export function ChangePassword({ onClose }: { onClose: () => void }) {
         </Field>
         <p class="hint">{text.password.hint(PASSWORD_LENGTH_RECOMMENDED)}</p>
         <p class="actions end">
-          <button type="button" onClick={onClose}>
-            {text.common.close}
-          </button>
+          <CloseButton label={text.common.close} onClose={onClose} />
           <button class="main" disabled={isBusy} aria-busy={isBusy}>
             {text.password.save}
           </button>

@@ -8,7 +8,7 @@ import { href } from "../shell/address";
 import { get, problemOf } from "../api";
 import { localTime } from "../ui/list";
 import { refresh, useData } from "../api/live";
-import { Dialog, Field, Loaded, Typed, tell, tellFailure } from "../ui/parts";
+import { CloseButton, Dialog, Field, Loaded, Typed, tell, tellFailure } from "../ui/parts";
 import { session } from "../api/session";
 import { text } from "../text";
 import { type Change, type Failure, changeTasks } from "./changes";
@@ -57,11 +57,7 @@ function ChangeDialog(props: Props & { children: (controls: Controls) => Compone
     close(true);
     tell(done);
   };
-  const cancel = (
-    <button type="button" onClick={() => close()}>
-      {failures ? text.common.close : text.common.cancel}
-    </button>
-  );
+  const cancel = <CloseButton label={failures ? text.common.close : text.common.cancel} onClose={() => close()} />;
   return (
     <Dialog title={props.title} onClose={isBusy ? undefined : () => close()}>
       {failures && (

@@ -522,3 +522,11 @@ export function Dialog({ title, onClose, children }: {
     </dialog>
   );
 }
+
+export function CloseButton({ label = text.common.cancel, onClose }: { label?: string; onClose: () => void }) {
+  return (
+    <button type="button" onClick={onClose}>
+      {label}
+    </button>
+  );
+}

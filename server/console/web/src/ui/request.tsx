@@ -5,8 +5,7 @@ import { useState } from "preact/hooks";
 
 import { type Call, type Problem, ask, problemOf } from "../api";
 import { refresh } from "../api/live";
-import { CopyAs, Dialog, Field, Trouble, tell } from "./parts";
-import { text } from "../text";
+import { Act, CloseButton, CopyAs, Dialog, Field, Trouble, tell } from "./parts";
 
 interface RequestProps {
   /** The label of the submit button. */
@@ -49,11 +48,7 @@ export function RequestForm({ action, call, done, isDanger, hasSecret, onDone, o
       <Trouble problem={problem} />
       <p class="actions end">
         {call && !hasSecret && <CopyAs calls={[call]} />}
-        {onClose && (
-          <button type="button" onClick={onClose}>
-            {text.common.cancel}
-          </button>
-        )}
+        {onClose && <CloseButton onClose={onClose} />}
         <button class={isDanger ? "danger" : "main"} disabled={!call || isBusy} aria-busy={isBusy}>
           {action}
         </button>
@@ -67,6 +62,31 @@ export function RequestDialog(props: RequestProps & { title: string; onClose: ()
     <Dialog title={props.title} onClose={props.onClose}>
       <RequestForm {...props} />
     </Dialog>
+  );
+}
+
+/** The buttons of a dialog that sends one request, and shows a refusal as a notice. */
+export function SendActions(props: Pick<RequestProps, "action" | "call" | "done" | "isDanger" | "children"> & {
+  /** The same request as a command line. */
+  command?: string;
+  closeLabel?: string;
+  onClose: () => void;
+}) {
+  const { call, onClose } = props;
+  const send = async () => {
+    await ask(call!);
+    onClose();
+    tell(props.done);
+  };
+  return (
+    <p class="actions end">
+      {call && <CopyAs command={props.command} calls={[call]} />}
+      {props.children}
+      <CloseButton label={props.closeLabel} onClose={onClose} />
+      <Act kind={props.isDanger ? "danger" : "main"} do={send} disabled={!call}>
+        {props.action}
+      </Act>
+    </p>
   );
 }
 

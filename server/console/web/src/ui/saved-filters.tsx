@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 
 import { type Query, address, href } from "../shell/address";
-import { Dialog, tellFailure } from "./parts";
+import { CloseButton, Dialog, tellFailure } from "./parts";
 import { Opener, TextField } from "./request";
 import { session } from "../api/session";
 import { text } from "../text";
@@ -43,9 +43,7 @@ function Save({ names, onSave, onClose }: { names: string[]; onSave: (name: stri
         <TextField label={text.saved.name} value={typed} onValue={setTyped} />
         <p class={isFull ? "warning" : "hint"}>{isFull ? text.saved.full(COUNT_MAX) : names.includes(name) ? text.saved.replaces : text.saved.hint}</p>
         <p class="actions end">
-          <button type="button" onClick={onClose}>
-            {text.common.cancel}
-          </button>
+          <CloseButton onClose={onClose} />
           <button class="main" disabled={name === "" || isFull}>
             {text.common.save}
           </button>
