@@ -10,7 +10,7 @@ import {
   passed, prepareBatches, watched,
 } from "./operations";
 import { refresh, useData } from "../api/live";
-import { Act, CloseButton, CopyAs, Dialog, InstanceLink, Trouble } from "../ui/parts";
+import { Act, Checkbox, CloseButton, CopyAs, Dialog, InstanceLink, Trouble } from "../ui/parts";
 import { may, mayForAll } from "../api/session";
 import { named, formatted, text } from "../text";
 
@@ -120,10 +120,7 @@ export function BatchDialog(props: {
           <Planned plan={plan} />
           <p class="actions">
             {count > CANARY.canaryItems && (
-              <label class="inline">
-                <input type="checkbox" checked={isTried} onChange={(event) => setTried(event.currentTarget.checked)} />
-                {batches.tryFirst(CANARY.canaryItems)}
-              </label>
+              <Checkbox label={batches.tryFirst(CANARY.canaryItems)} value={isTried} onValue={setTried} />
             )}
             <label class="inline">
               <select value={rate} onChange={(event) => setRate(Number(event.currentTarget.value))}>
@@ -189,12 +186,7 @@ export function Bulk(props: {
         >
           <p>{effects[opened.what]}</p>
           {!hasBatches() && <p class="hint">{text.batches.inThisTab}</p>}
-          {opened.consent && (
-            <label class="inline">
-              <input type="checkbox" checked={hasConsent} onChange={(event) => setConsent(event.currentTarget.checked)} />
-              {opened.consent}
-            </label>
-          )}
+          {opened.consent && <Checkbox label={opened.consent} value={hasConsent} onValue={setConsent} />}
         </BatchDialog>
       )}
     </>

@@ -3,7 +3,7 @@
 import { useRef, useState } from "preact/hooks";
 
 import { type Model, type ModelElement, isFlowNode } from "../diagram/model";
-import { Choice } from "../ui/parts";
+import { Checkbox, Choice } from "../ui/parts";
 import type { Unmapped } from "./plan";
 import { text } from "../text";
 
@@ -90,14 +90,11 @@ export function MappingFields(props: {
         <summary>{text.migrate.others}</summary>
         {isOpen && sources.filter(({ id }) => !reported.has(id)).map(field)}
       </details>
-      <label class="inline">
-        <input
-          type="checkbox"
-          checked={choices.resetsEvents}
-          onChange={(event) => onChoices({ ...choices, resetsEvents: event.currentTarget.checked })}
-        />
-        {text.migrate.resetEvents}
-      </label>
+      <Checkbox
+        label={text.migrate.resetEvents}
+        value={choices.resetsEvents}
+        onValue={(resetsEvents) => onChoices({ ...choices, resetsEvents })}
+      />
     </>
   );
 }

@@ -6,7 +6,7 @@ import { startOf } from "../api";
 import { address, refine } from "../shell/address";
 import type { Step } from "../api";
 import { now as engineTime } from "../api/clock";
-import { Field, Pill, Row, Table, millis } from "../ui/parts";
+import { InputField, Pill, Row, Switch, Table, millis } from "../ui/parts";
 import { named, text } from "../text";
 import { tree } from "./moments";
 import { clock } from "./travel";
@@ -14,7 +14,6 @@ import { clock } from "./travel";
 /** Rows that are drawn at first, and with each wish for more. */
 const ROWS = 200;
 const VIEWS = ["list", "tree", "time"] as const;
-type View = (typeof VIEWS)[number];
 
 const SCALE = 1_000;
 
@@ -49,16 +48,13 @@ export function Steps({ steps, chosen, at }: { steps: Step[]; chosen: string; at
   return (
     <>
       <div class="filters step-filters">
-        <div class="switch" role="group" aria-label={words.view}>
-          {VIEWS.map((name: View) => (
-            <button type="button" key={name} aria-pressed={name === view} onClick={() => refine({ view: name === "list" ? "" : name })}>
-              {words.views[name]}
-            </button>
-          ))}
-        </div>
-        <Field label={words.filter}>
-          <input type="search" value={find} onInput={(event) => refine({ find: event.currentTarget.value })} />
-        </Field>
+        <Switch
+          label={words.view}
+          value={view}
+          options={VIEWS.map((name) => [name, words.views[name]])}
+          onValue={(name) => refine({ view: name === "list" ? "" : name })}
+        />
+        <InputField label={words.filter} type="search" value={find} onValue={(find) => refine({ find })} />
       </div>
       <Table head={[columns.step, columns.type, columns.state, last, columns.duration]}>
         {lines.slice(0, count).map(({ step, depth }) => (

@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import { type Call, type Job, RawJson } from "../api";
 import { JsonField, fault } from "../ui/json";
 import type { Named } from "../diagram/names";
-import { Choice, Dialog, Field } from "../ui/parts";
+import { Choice, Dialog, Field, InputField } from "../ui/parts";
 import { text } from "../text";
 import { SendActions } from "../ui/request";
 
@@ -65,15 +65,9 @@ export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => v
         onValue={(chosen) => setAction(ACTIONS.find((name) => name === chosen))}
       />
       {action && <p class="hint">{words.hints[action]}</p>}
-      {action === "error" && (
-        <Field label={words.code}>
-          <input value={written.code} onInput={(event) => write({ code: event.currentTarget.value })} />
-        </Field>
-      )}
+      {action === "error" && <InputField label={words.code} value={written.code} onValue={(code) => write({ code })} />}
       {(action === "fail" || action === "error") && (
-        <Field label={text.columns.error}>
-          <input value={written.message} onInput={(event) => write({ message: event.currentTarget.value })} />
-        </Field>
+        <InputField label={text.columns.error} value={written.message} onValue={(message) => write({ message })} />
       )}
       {(action === "fail" || action === "retries") && (
         <Field label={text.columns.retries}>
@@ -86,9 +80,7 @@ export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => v
         </Field>
       )}
       {action === "priority" && (
-        <Field label={words.priority}>
-          <input type="number" value={written.priority} onInput={(event) => write({ priority: event.currentTarget.value })} />
-        </Field>
+        <InputField label={words.priority} type="number" value={written.priority} onValue={(priority) => write({ priority })} />
       )}
       {(action === "complete" || action === "error") && (
         <JsonField label={text.job.result} value={written.variables} isObject onValue={(variables) => write({ variables })} />

@@ -4,9 +4,9 @@ import type { Api } from "../api/types";
 import { address, refine } from "../shell/address";
 import { type Page, search } from "../api";
 import { NEWEST_FIRST, asked } from "../admin/audited";
-import { ClearFilters, DateFilter } from "../ui/list";
+import { ClearFilters, DateFilter, FilterChoice } from "../ui/list";
 import { useData } from "../api/live";
-import { Choice, Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed } from "../ui/parts";
+import { Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed } from "../ui/parts";
 import { named, text } from "../text";
 
 type Change = Api["AuditLogEntryItem"];
@@ -79,30 +79,14 @@ function Changes({ items }: { items: Change[] }) {
 }
 
 function Filters({ query }: { query: Record<string, string> }) {
-  const { audit, common, columns } = text;
-  const choices = (names: Record<string, string>): [string, string][] => [["", common.all], ...Object.entries(names)];
+  const { audit, columns } = text;
   return (
     <div class="filters">
       <Typed label={audit.who} value={query.who ?? ""} onValue={(who) => refine({ who })} />
-      <Choice
-        label={audit.operation}
-        value={query.operation ?? ""}
-        options={choices(audit.operations)}
-        onValue={(operation) => refine({ operation })}
-      />
-      <Choice
-        label={audit.entity}
-        value={query.entity ?? ""}
-        options={choices(audit.entities)}
-        onValue={(entity) => refine({ entity })}
-      />
+      <FilterChoice label={audit.operation} name="operation" options={Object.entries(audit.operations)} />
+      <FilterChoice label={audit.entity} name="entity" options={Object.entries(audit.entities)} />
       <Typed label={audit.key} value={query.key ?? ""} onValue={(key) => refine({ key })} />
-      <Choice
-        label={columns.result}
-        value={query.result ?? ""}
-        options={choices(audit.results)}
-        onValue={(result) => refine({ result })}
-      />
+      <FilterChoice label={columns.result} name="result" options={Object.entries(audit.results)} />
       <DateFilter label={audit.since} name="since" />
       <DateFilter label={audit.until} name="until" />
       <ClearFilters />

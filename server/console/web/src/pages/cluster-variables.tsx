@@ -8,7 +8,7 @@ import { type Json, type Call, type Page, RawJson, ask, get, search } from "../a
 import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Dialog, Empty, Field, Loaded, May, Message, More, Row, Table, Take, tell } from "../ui/parts";
+import { Act, Dialog, Empty, InputField, Loaded, May, Message, More, Row, Table, Take, tell } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { text } from "../text";
 import { SendActions } from "../ui/request";
@@ -39,12 +39,8 @@ function Edit({ stored, onClose }: { stored: ClusterVariable | null; onClose: ()
   };
   return (
     <Dialog title={stored ? labels.edit : labels.add} onClose={onClose}>
-      <Field label={labels.name}>
-        <input value={name} readOnly={stored !== null} onInput={(event) => setName(event.currentTarget.value)} />
-      </Field>
-      <Field label={labels.tenantField}>
-        <input value={tenant} readOnly={stored !== null} onInput={(event) => setTenant(event.currentTarget.value)} />
-      </Field>
+      <InputField label={labels.name} value={name} readOnly={stored !== null} onValue={setName} />
+      <InputField label={labels.tenantField} value={tenant} readOnly={stored !== null} onValue={setTenant} />
       <JsonField label={labels.value} value={json} onValue={setJson} />
       <SendActions call={call} command={command} action={text.common.save} done={labels.saved} onClose={onClose}>
         {stored && <Act do={remove(stored)}>{labels.remove}</Act>}

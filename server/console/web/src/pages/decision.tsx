@@ -12,7 +12,7 @@ import { DecisionLogic } from "../decision/logic";
 import { Findings, useFindings } from "../process/findings";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Choice, CopyAs, Empty, Field, InstanceLink, Loaded, May, Time, Trouble } from "../ui/parts";
+import { Act, Choice, CopyAs, Empty, Field, InstanceLink, Loaded, May, Switch, Time, Trouble } from "../ui/parts";
 import { ROWS_MAX, sortOf } from "../api/query";
 import { text } from "../text";
 import { type Decision, Evaluations } from "./decisions";
@@ -21,7 +21,7 @@ type Outcome = Api["EvaluatedDecision"];
 
 type Evaluated = Api["DecisionResponse"];
 
-function InputField({ input, value, onValue }: { input: Input; value: string; onValue: (value: string) => void }) {
+function DecisionInput({ input, value, onValue }: { input: Input; value: string; onValue: (value: string) => void }) {
   const name = input.path.join(".");
   const label = input.label && input.label.toLowerCase() !== name.toLowerCase() ? `${input.label} (${name})` : input.label || name;
   if (input.kind === "boolean") {
@@ -63,7 +63,8 @@ function Evaluate({ decision, inputs, onResult }: { decision: Decision; inputs: 
       {json === undefined ? (
         inputs.map((input) => {
           const name = input.path.join(".");
-          return <InputField key={name} input={input} value={typedAt(input)} onValue={(value) => setTyped(new Map(typed).set(name, value))} />;
+          const onValue = (value: string) => setTyped(new Map(typed).set(name, value));
+          return <DecisionInput key={name} input={input} value={typedAt(input)} onValue={onValue} />;
         })
       ) : (
         <JsonField label={text.decisions.inputs} value={json} isObject onValue={setJson} />
@@ -167,13 +168,12 @@ function Page({ decision, xml, inputs, versions }: Awaited<ReturnType<typeof loa
       <div class="beside">
         <div>
           {outcomes.length > 1 && (
-            <div class="switch" role="group" aria-label={text.decisions.decision}>
-              {outcomes.map(({ decisionDefinitionId: one, decisionDefinitionName: name }) => (
-                <button type="button" key={one} aria-pressed={one === id} onClick={() => setSelected(one)}>
-                  {name}
-                </button>
-              ))}
-            </div>
+            <Switch
+              label={text.decisions.decision}
+              value={id}
+              options={outcomes.map((one) => [one.decisionDefinitionId, one.decisionDefinitionName])}
+              onValue={setSelected}
+            />
           )}
           <DecisionLogic xml={xml} id={id} matched={outcome?.matchedRules.map(({ ruleIndex }) => ruleIndex) ?? []} />
           <Findings findings={findings} />

@@ -11,7 +11,7 @@ import { tidemill } from "../api/command";
 import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../ui/list";
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
-import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed, ago, tell } from "../ui/parts";
+import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Switch, Table, Take, Time, Typed, ago, tell } from "../ui/parts";
 import { between, isInvalidDate, limitOf, sortOf } from "../api/query";
 import { retry, retryCalls } from "../incident/retry";
 import { may } from "../api/session";
@@ -213,14 +213,12 @@ export function Incidents() {
       </header>
       {(shown.length > 0 || isFiltered) && (
         <div class="filters">
-          <div class="switch" role="group" aria-label={text.steps.view}>
-            <button type="button" aria-pressed={view !== "list"} onClick={() => refine({ view: "" })}>
-              {incidents.byCause}
-            </button>
-            <button type="button" aria-pressed={view === "list"} onClick={() => refine({ view: "list" })}>
-              {text.steps.views.list}
-            </button>
-          </div>
+          <Switch
+            label={text.steps.view}
+            value={view === "list" ? view : ""}
+            options={[["", incidents.byCause], ["list", text.steps.views.list]]}
+            onValue={(view) => refine({ view })}
+          />
           <Typed label={incidents.search} value={search} onValue={(search) => refine({ search })} />
           <ProcessFilter />
           <DateFilter label={incidents.since} name="raisedAfter" />

@@ -27,7 +27,9 @@ import { late } from "../ui/late";
 import { useData } from "../api/live";
 import { type Model, hasNoneStart, readModel } from "../diagram/model";
 import { withNames } from "../diagram/names";
-import { Act, CopyAs, Empty, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration } from "../ui/parts";
+import {
+  Act, CopyAs, Empty, InputField, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration,
+} from "../ui/parts";
 import { type LogRecord, RecordRows } from "../ui/records";
 import { retryCalls } from "../incident/retry";
 import { may, mayForAll, session } from "../api/session";
@@ -192,10 +194,7 @@ function Records({ records }: { records: LogRecord[] }) {
   return (
     <>
       <div class="filters">
-        <label class="field">
-          <span>{text.records.filter}</span>
-          <input type="search" value={find} onInput={(event) => setFind(event.currentTarget.value)} />
-        </label>
+        <InputField label={text.records.filter} type="search" value={find} onValue={setFind} />
       </div>
       <RecordRows records={shown.slice(0, count)} />
       {shown.length > count && (

@@ -9,10 +9,12 @@ import { type Group, causeOf, containing, filterOf } from "../incident/cause";
 import { withVariables } from "../instance/export";
 import { LINK_PARAMETERS, VARIABLE_PARAMETERS, faultOf, instanceFilter, selectsFinished } from "../instance/filter";
 import { late } from "../ui/late";
-import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../ui/list";
+import { ClearFilters, DateFilter, FilterChoice, ProcessFilter, SelectionBar, useSelection } from "../ui/list";
 import { useData } from "../api/live";
 import { withNames } from "../diagram/names";
-import { Act, Choice, Empty, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration, millis } from "../ui/parts";
+import {
+  Act, Checkbox, Empty, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration, millis,
+} from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { runningByVersion } from "../process/running";
 import { SavedFilters } from "../ui/saved-filters";
@@ -220,7 +222,7 @@ export function Instances() {
   const found = useData(() => (fault ? Promise.resolve(undefined) : load(query)), [query]);
   // The previous list stays on the page until the new one is loaded, but nothing may act on it.
   const matches = found.value?.loadedFor === JSON.stringify(query) ? found.value.matches : undefined;
-  const { instances, common, columns } = text;
+  const { instances, columns } = text;
   return (
     <>
       <header class="head">
@@ -228,10 +230,7 @@ export function Instances() {
         <div class="actions">
           {matches && (
             <Take what="process-instances" search={matches.search} extend={exportsVariables ? withVariables : undefined}>
-              <label class="inline">
-                <input type="checkbox" checked={exportsVariables} onChange={(event) => setExportsVariables(event.currentTarget.checked)} />
-                {instances.withVariables}
-              </label>
+              <Checkbox label={instances.withVariables} value={exportsVariables} onValue={setExportsVariables} />
             </Take>
           )}
           {matches && <Actions matches={matches} />}
@@ -239,12 +238,7 @@ export function Instances() {
       </header>
       {!found.problem?.lacksHistory && (
         <div class="filters">
-          <Choice
-            label={instances.state}
-            value={query.state ?? ""}
-            options={[["", common.all], ...Object.entries({ ...text.states, ...instances.states })]}
-            onValue={(state) => refine({ state })}
-          />
+          <FilterChoice label={instances.state} name="state" options={Object.entries({ ...text.states, ...instances.states })} />
           <ProcessFilter resets={LINK_PARAMETERS} />
           {!hasAllFilters && (
             <button type="button" class="link more-filters" onClick={() => setAllFilters(true)}>

@@ -7,10 +7,10 @@ import { FAILED_JOBS, type Filter, type Job, OPEN_JOB_STATES, USER_TASK_JOB, sea
 import { now } from "../api/clock";
 import { tidemill } from "../api/command";
 import { JobDialog } from "../job/actions";
-import { ClearFilters, ProcessFilter } from "../ui/list";
+import { ClearFilters, FilterChoice, ProcessFilter } from "../ui/list";
 import { useData } from "../api/live";
 import { type Named, pageWithNames } from "../diagram/names";
-import { Choice, CopyAs, Empty, InstanceLink, Loaded, Message, More, Row, Table, Take, Time, ago } from "../ui/parts";
+import { CopyAs, Empty, InstanceLink, Loaded, Message, More, Row, Table, Take, Time, ago } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { may } from "../api/session";
 import { formatted, named, text } from "../text";
@@ -167,17 +167,12 @@ function JobList() {
   const filter = { ...base, ...(type && { type }), processDefinitionId: process || undefined };
   const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
   const data = useData(() => pageWithNames(search("jobs", asked)), [asked]);
-  const { jobStates, common } = text;
+  const { jobStates, jobs, columns } = text;
   return (
     <>
       <h2>{type || text.jobs.open}</h2>
       <div class="filters">
-        <Choice
-          label={text.columns.state}
-          value={state}
-          options={[["", common.all], ["WAITING", text.jobs.notFailed], ["FAILED", jobStates.FAILED]]}
-          onValue={(state) => refine({ state })}
-        />
+        <FilterChoice label={columns.state} name="state" options={[["WAITING", jobs.notFailed], ["FAILED", jobStates.FAILED]]} />
         <ProcessFilter />
         <ClearFilters />
         <Take what="jobs" search={asked} />

@@ -7,9 +7,10 @@ import { type Problem, get, problemOf } from "../api";
 import { tidemill } from "../api/command";
 import { isLive } from "../api/live";
 import { topic } from "../api/topic";
-import { Choice, CopyAs, Empty, InstanceLink, Trouble, Typed, ago } from "../ui/parts";
-import { type LogRecord, RecordRows } from "../ui/records";
+import { CopyAs, Empty, InstanceLink, Trouble, Typed, ago } from "../ui/parts";
+import { type LogRecord, RecordRows, inWords } from "../ui/records";
 import { text } from "../text";
+import { FilterChoice } from "../ui/list";
 
 /** Records that the page keeps; older ones fall off its end. */
 const KEPT_MAX = 200;
@@ -89,12 +90,7 @@ export function Live() {
         <CopyAs command={tidemill("records", "--follow")} />
       </header>
       <div class="filters">
-        <Choice
-          label={columns.type}
-          value={type}
-          options={[["", common.all], ...TYPES.map((name): [string, string] => [name, name.toLowerCase().replaceAll("_", " ")])]}
-          onValue={(type) => refine({ type })}
-        />
+        <FilterChoice label={columns.type} name="type" options={TYPES.map((name) => [name, inWords(name)])} />
         <Typed label={text.records.what} value={intent} hint="CREATED" onValue={(intent) => refine({ intent: intent.trim().toUpperCase() })} />
         <Typed label={columns.process} value={process} onValue={(process) => refine({ process: process.trim() })} />
         <Typed label={columns.instance} value={instance} onValue={(instance) => refine({ instance: instance.trim() })} />

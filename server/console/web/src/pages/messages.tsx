@@ -8,7 +8,7 @@ import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
-import { Dialog, Empty, Field, InstanceLink, Loaded, May, More, Row, Table, Take, Time } from "../ui/parts";
+import { Dialog, Empty, Field, InputField, InstanceLink, Loaded, May, More, Row, Table, Take, Time } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { may } from "../api/session";
 import { text } from "../text";
@@ -39,15 +39,9 @@ function Publish({ message, onClose }: { message: Message; onClose: () => void }
   );
   return (
     <Dialog title={messages.publish} onClose={onClose}>
-      <Field label={messages.name}>
-        <input value={name} onInput={(event) => setName(event.currentTarget.value)} />
-      </Field>
-      <Field label={messages.key}>
-        <input value={correlationKey} onInput={(event) => setCorrelationKey(event.currentTarget.value)} />
-      </Field>
-      <Field label={text.columns.businessId}>
-        <input value={businessId} onInput={(event) => setBusinessId(event.currentTarget.value)} />
-      </Field>
+      <InputField label={messages.name} value={name} onValue={setName} />
+      <InputField label={messages.key} value={correlationKey} onValue={setCorrelationKey} />
+      <InputField label={text.columns.businessId} value={businessId} onValue={setBusinessId} />
       <Field label={messages.seconds}>
         <input
           type="number"

@@ -10,7 +10,9 @@ import { Findings, useFindings } from "../process/findings";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
 import { type Model, hasNoneStart, readModel } from "../diagram/model";
-import { Act, Choice, CloseButton, CopyAs, Dialog, Empty, Loaded, May, Row, Table, Tabs, millis, tell } from "../ui/parts";
+import {
+  Act, Choice, CloseButton, CopyAs, Dialog, Empty, Loaded, May, Row, Switch, Table, Tabs, millis, tell,
+} from "../ui/parts";
 import { runningByVersion } from "../process/running";
 import { type Passed, type Span, durations, isSpan, mean, spanOptions } from "../report/spans";
 import { Start } from "../process/start";
@@ -90,13 +92,12 @@ function Version({ definition }: { definition: Definition }) {
   return (
     <>
       <div class="filters">
-        <div class="switch" role="group" aria-label={text.processes.view}>
-          {VIEWS.map((name) => (
-            <button type="button" key={name} aria-pressed={view === name} onClick={() => refine({ view: name === "now" ? "" : name })}>
-              {text.processes.views[name]}
-            </button>
-          ))}
-        </div>
+        <Switch
+          label={text.processes.view}
+          value={view}
+          options={VIEWS.map((name) => [name, text.processes.views[name]])}
+          onValue={(name) => refine({ view: name === "now" ? "" : name })}
+        />
         {isHeat && <Choice label={text.spans.label} value={span} options={spanOptions()} onValue={(time) => refine({ time })} />}
       </div>
       {xml.value && (

@@ -4,7 +4,7 @@ import type { Api } from "../api/types";
 import { address, refine } from "../shell/address";
 import { get } from "../api";
 import { useData } from "../api/live";
-import { Empty, Loaded, Time } from "../ui/parts";
+import { Empty, Loaded, Switch, Time } from "../ui/parts";
 import { named, locale, text } from "../text";
 
 const VIEWS = ["all", "open", "finished"] as const;
@@ -46,13 +46,12 @@ export function Requests() {
         <Empty title={requests.empty} hint={requests.needsLogin} />
       ) : (
         <>
-          <div class="switch" role="group" aria-label={text.pages.requests}>
-            {VIEWS.map((name) => (
-              <button type="button" key={name} aria-pressed={name === view} onClick={() => refine({ view: name, after: "" })}>
-                {requests.views[name]}
-              </button>
-            ))}
-          </div>
+          <Switch
+            label={text.pages.requests}
+            value={view}
+            options={VIEWS.map((name) => [name, requests.views[name]])}
+            onValue={(view) => refine({ view, after: "" })}
+          />
           <Loaded data={data}>
             {({ items, page: { endCursor } }) => (
               <>

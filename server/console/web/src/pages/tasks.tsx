@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 import { type Query, address, go, href, refine } from "../shell/address";
 import { now } from "../api/clock";
-import { ProcessFilter, type Selection, SelectionBar, useSelection } from "../ui/list";
+import { type Selection, FilterChoice, ProcessFilter, SelectionBar, useSelection } from "../ui/list";
 import { useData } from "../api/live";
 import { Choice, Due, Empty, Loaded, More, Take, Time, Typed, tell } from "../ui/parts";
 import { ROWS_MAX, limitOf } from "../api/query";
@@ -153,7 +153,7 @@ function ProcessOfTasks({ tasks, process }: { tasks: Task[]; process: string }) 
   if (process && !names.has(process)) names.set(process, process);
   tasks.forEach((task) => names.set(task.processDefinitionId, task.processName || task.processDefinitionId));
   const options = [...names].sort(([, one], [, other]) => one.localeCompare(other));
-  return <Choice label={text.columns.process} value={process} options={[["", text.common.all], ...options]} onValue={(process) => refine({ process })} />;
+  return <FilterChoice label={text.columns.process} name="process" options={options} />;
 }
 
 /** In a narrow window, only the search is visible at first. */
@@ -175,14 +175,7 @@ function Filters({ asked, orders, listed, hasMore }: { asked: TaskQuery; orders:
       </button>
       <div class={isOpen ? "is-open" : undefined}>
         {may("process:read") ? <ProcessFilter /> : <ProcessOfTasks tasks={listed} process={asked.process} />}
-        {groups.size > 0 && (
-          <Choice
-            label={tasks.group}
-            value={asked.group}
-            options={[["", text.common.all], ...[...groups].sort().map((group): [string, string] => [group, group])]}
-            onValue={(group) => refine({ group })}
-          />
-        )}
+        {groups.size > 0 && <FilterChoice label={tasks.group} name="group" options={[...groups].sort().map((it) => [it, it])} />}
         <Typed
           label={tasks.assignee}
           hint={tasks.assigneeHint}

@@ -7,7 +7,7 @@ import { loadClock } from "../api/clock";
 import { parseExactly } from "../form/data";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Choice, CopyAs, Field, Loaded, May, Time, Trouble, tell } from "../ui/parts";
+import { Act, Choice, CopyAs, Field, InputField, Loaded, May, Time, Trouble, tell } from "../ui/parts";
 import { RequestForm, TextField } from "../ui/request";
 import { may, mayForAll, session } from "../api/session";
 import { locale, text } from "../text";
@@ -51,9 +51,7 @@ function Clock() {
           <May do="system:change">
             <RequestForm action={tools.advance} call={offsetMs > 0 && Number.isSafeInteger(offsetMs) ? advance(offsetMs) : undefined} done={tools.advanced}>
               <div class="filters">
-                <Field label={tools.amount}>
-                  <input type="number" min={0} step="any" value={amount} onInput={(event) => setAmount(event.currentTarget.value)} />
-                </Field>
+                <InputField label={tools.amount} type="number" min={0} step="any" value={amount} onValue={setAmount} />
                 <Choice label={tools.unit} value={unit} options={Object.entries(tools.units)} onValue={(unit) => setUnit(unit as Unit)} />
                 <Act kind="quiet" do={() => ask({ method: "DELETE", path: "/actuator/clock" })}>
                   {tools.reset}

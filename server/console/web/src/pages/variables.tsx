@@ -8,7 +8,7 @@ import { clock } from "../instance/travel";
 import { type Changed, variablesAt } from "../instance/values";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Dialog, Field, Loaded, Table, copy } from "../ui/parts";
+import { Act, Dialog, InputField, Loaded, Table, copy } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 import { SendActions } from "../ui/request";
@@ -35,11 +35,7 @@ function Editor({ draft, taken, onClose }: { draft: Draft; taken: string[]; onCl
   const call: Call | undefined = isRight ? { method: "PUT", path, body } : undefined;
   return (
     <Dialog title={draft.isNew ? text.instance.add : draft.name} onClose={onClose}>
-      {draft.isNew && (
-        <Field label={text.columns.name}>
-          <input value={name} autofocus onInput={(event) => setName(event.currentTarget.value)} />
-        </Field>
-      )}
+      {draft.isNew && <InputField label={text.columns.name} value={name} autofocus onValue={setName} />}
       {isTaken && <p class="trouble">{text.instance.taken}</p>}
       <JsonField label={text.columns.value} value={value} onValue={setValue} />
       <SendActions call={call} action={text.common.save} done={text.instance.saved(name)} onClose={onClose} />
@@ -111,9 +107,7 @@ export function Variables(props: {
   return (
     <>
       <div class="filters">
-        <Field label={text.instance.filter}>
-          <input type="search" value={filter} onInput={(event) => setFilter(event.currentTarget.value)} />
-        </Field>
+        <InputField label={text.instance.filter} type="search" value={filter} onValue={setFilter} />
         {isNow && mayChange && (
           <button type="button" onClick={() => setDraft({ name: "", value: '""', scope: key, isNew: true })}>
             {text.instance.add}

@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { address } from "./address";
 import { problemOf } from "../api";
-import { Act, Dialog, Empty, Field, Languages } from "../ui/parts";
+import { Act, Dialog, Empty, InputField, Languages } from "../ui/parts";
 import { SIGNED_IN, type Refused, lastName, logIn, loadSession, logInAtProvider, session } from "../api/session";
 import { text } from "../text";
 
@@ -63,25 +63,23 @@ function Password() {
   return (
     <form onSubmit={(event) => send(event, { name: name.trim(), password })}>
       <Refusal>{refusal}</Refusal>
-      <Field label={text.login.name}>
-        <input
-          required
-          autofocus={name === ""}
-          autocomplete="username"
-          autocapitalize="none"
-          value={name}
-          onInput={(event) => setName(event.currentTarget.value)}
-        />
-      </Field>
-      <Field label={text.login.password}>
-        <input
-          type="password"
-          required
-          autofocus={name !== ""}
-          autocomplete="current-password"
-          onInput={(event) => setPassword(event.currentTarget.value)}
-        />
-      </Field>
+      <InputField
+        label={text.login.name}
+        required
+        autofocus={name === ""}
+        autocomplete="username"
+        autocapitalize="none"
+        value={name}
+        onValue={setName}
+      />
+      <InputField
+        label={text.login.password}
+        type="password"
+        required
+        autofocus={name !== ""}
+        autocomplete="current-password"
+        onValue={setPassword}
+      />
       <Go isBusy={isBusy} />
     </form>
   );
@@ -93,9 +91,7 @@ function Token() {
   return (
     <form onSubmit={(event) => send(event, { token })}>
       <Refusal>{refusal}</Refusal>
-      <Field label={text.login.token}>
-        <input type="password" required autofocus autocomplete="off" onInput={(event) => setToken(event.currentTarget.value)} />
-      </Field>
+      <InputField label={text.login.token} type="password" required autofocus autocomplete="off" onValue={setToken} />
       <p class="hint">{text.login.tokenHint}</p>
       <Go isBusy={isBusy} />
     </form>

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 
 import { problemOf } from "../api";
 import { Refusal } from "./login";
-import { CloseButton, Dialog, Field, tell } from "../ui/parts";
+import { CloseButton, Dialog, Field, InputField, tell } from "../ui/parts";
 import { changePassword } from "../api/session";
 import { text } from "../text";
 
@@ -42,12 +42,8 @@ export function ChangePassword({ onClose }: { onClose: () => void }) {
         <Field label={text.password.current}>
           <input name="current" type="password" required autofocus autocomplete="current-password" />
         </Field>
-        <Field label={text.password.next}>
-          <input name="next" type="password" required autocomplete="new-password" />
-        </Field>
-        <Field label={text.password.repeated}>
-          <input name="repeated" type="password" required autocomplete="new-password" />
-        </Field>
+        <InputField label={text.password.next} name="next" type="password" required autocomplete="new-password" />
+        <InputField label={text.password.repeated} name="repeated" type="password" required autocomplete="new-password" />
         <p class="hint">{text.password.hint(PASSWORD_LENGTH_RECOMMENDED)}</p>
         <p class="actions end">
           <CloseButton label={text.common.close} onClose={onClose} />

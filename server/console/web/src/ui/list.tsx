@@ -33,6 +33,13 @@ export function DateFilter({ label, name }: { label: string; name: string }) {
   );
 }
 
+/** A choice that is stored in the URL parameter `name`. Its first option selects everything. */
+export function FilterChoice({ label, name, options }: { label: string; name: string; options: [string, string][] }) {
+  const value = address.value.query[name] ?? "";
+  const onValue = (chosen: string) => refine({ [name]: chosen });
+  return <Choice label={label} value={value} options={[["", text.common.all], ...options]} onValue={onValue} />;
+}
+
 /** Selects a process by name. `resets` are URL parameters that only make sense for the previous process. */
 export function ProcessFilter({ resets = [] }: { resets?: string[] }) {
   const { process = "" } = address.value.query;

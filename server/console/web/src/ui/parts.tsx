@@ -1,7 +1,7 @@
 // Small parts that all pages are made of.
 
 import { signal } from "@preact/signals";
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, InputHTMLAttributes } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 
 import { href, refine } from "../shell/address";
@@ -451,6 +451,25 @@ export function Field({ label, children }: { label: string; children: ComponentC
   );
 }
 
+/** The other properties are attributes of the input. */
+export function InputField(props: { label: string; onValue?: (value: string) => void } & InputHTMLAttributes<HTMLInputElement>) {
+  const { label, onValue, ...attributes } = props;
+  return (
+    <Field label={label}>
+      <input {...attributes} onInput={(event) => onValue?.(event.currentTarget.value)} />
+    </Field>
+  );
+}
+
+export function Checkbox({ label, value, onValue }: { label: string; value: boolean; onValue: (value: boolean) => void }) {
+  return (
+    <label class="inline">
+      <input type="checkbox" checked={value} onChange={(event) => onValue(event.currentTarget.checked)} />
+      {label}
+    </label>
+  );
+}
+
 /** A field for text that takes effect when one pauses. */
 export function Typed(props: { label: string; value: string; hint?: string; suggestions?: string[]; onValue: (value: string) => void }) {
   const list = useId();
@@ -495,6 +514,19 @@ export function Choice(props: {
         ))}
       </select>
     </Field>
+  );
+}
+
+/** A choice among a few views, as a row of buttons. */
+export function Switch({ label, value, options, onValue }: Parameters<typeof Choice>[0]) {
+  return (
+    <div class="switch" role="group" aria-label={label}>
+      {options.map(([id, name]) => (
+        <button type="button" key={id} aria-pressed={id === value} onClick={() => onValue(id)}>
+          {name}
+        </button>
+      ))}
+    </div>
   );
 }
 

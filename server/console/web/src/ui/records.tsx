@@ -11,6 +11,9 @@ export type LogRecord = Api["Record"];
 
 export const idOf = (record: LogRecord) => `${record.partitionId}-${record.position}`;
 
+/** `USER_TASK` as `user task`. */
+export const inWords = (name: string) => name.toLowerCase().replaceAll("_", " ");
+
 /** Members of values that say what a record is about, the most telling ones first. */
 const TELLING = ["errorMessage", "messageName", "name", "type", "elementId", "targetElementId", "decisionId", "bpmnProcessId"];
 const SUBJECT_LENGTH_MAX = 120;
@@ -45,9 +48,9 @@ export function RecordRows(props: { records: LogRecord[]; instance?: (key: strin
                 {clock(record.timestamp)}
               </button>
             </td>
-            <td>{record.valueType.toLowerCase().replaceAll("_", " ")}</td>
+            <td>{inWords(record.valueType)}</td>
             <td class={record.recordType === "COMMAND_REJECTION" ? "bad" : record.recordType === "COMMAND" ? "hint" : undefined}>
-              {record.intent.toLowerCase().replaceAll("_", " ")}
+              {inWords(record.intent)}
             </td>
             <td class="message">{subject(record)}</td>
             <td class="key">{record.keyText === "-1" ? "" : record.keyText}</td>

@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 
 import { type Call, type Problem, ask, problemOf } from "../api";
 import { refresh } from "../api/live";
-import { Act, CloseButton, CopyAs, Dialog, Field, Trouble, tell } from "./parts";
+import { Act, CloseButton, CopyAs, Dialog, InputField, Trouble, tell } from "./parts";
 
 interface RequestProps {
   /** The label of the submit button. */
@@ -118,14 +118,13 @@ export function Confirm(props: Pick<RequestProps, "action" | "call" | "done" | "
 
 export function TextField(props: { label: string; value: string; hint?: string; isPassword?: boolean; onValue: (value: string) => void }) {
   return (
-    <Field label={props.label}>
-      <input
-        type={props.isPassword ? "password" : "text"}
-        autocomplete={props.isPassword ? "new-password" : "off"}
-        value={props.value}
-        placeholder={props.hint}
-        onInput={(event) => props.onValue(event.currentTarget.value)}
-      />
-    </Field>
+    <InputField
+      label={props.label}
+      type={props.isPassword ? "password" : "text"}
+      autocomplete={props.isPassword ? "new-password" : "off"}
+      value={props.value}
+      placeholder={props.hint}
+      onValue={props.onValue}
+    />
   );
 }
