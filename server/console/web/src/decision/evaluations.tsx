@@ -2,7 +2,7 @@
 
 import type { Api } from "../api/types";
 import { href } from "../shell/address";
-import { InstanceLink, Row, Table, Time } from "../ui/parts";
+import { InstanceLink, Row, Table, TimeCell } from "../ui/parts";
 import { text } from "../text";
 
 export type Evaluation = Api["DecisionInstanceItem"];
@@ -27,9 +27,7 @@ export function EvaluationRows({ items, sort, chosen }: { items: Evaluation[]; s
             {item.evaluationFailure ? <span class="bad clamped">{item.evaluationFailure}</span> : <code class="clamped">{item.result}</code>}
           </td>
           <td>{item.processInstanceKey && item.processInstanceKey !== "-1" ? <InstanceLink of={item.processInstanceKey} /> : text.common.none}</td>
-          <td>
-            <Time at={item.evaluationDate} />
-          </td>
+          <TimeCell at={item.evaluationDate} />
         </Row>
       ))}
     </Table>

@@ -6,7 +6,7 @@ import { startOf } from "../api";
 import { address, refine } from "../shell/address";
 import type { Step } from "../api";
 import { now as engineTime } from "../api/clock";
-import { InputField, Pill, Row, Switch, Table, millis } from "../ui/parts";
+import { InputField, Pill, Row, ShowMore, Switch, Table, millis } from "../ui/parts";
 import { named, text } from "../text";
 import { tree } from "./moments";
 import { clock } from "./travel";
@@ -79,14 +79,7 @@ export function Steps({ steps, chosen, at }: { steps: Step[]; chosen: string; at
           </Row>
         ))}
       </Table>
-      {lines.length > count && (
-        <p class="more">
-          {text.common.shown(count, lines.length, false)}
-          <button type="button" onClick={() => setCount(count + 5 * ROWS)}>
-            {text.common.more}
-          </button>
-        </p>
-      )}
+      <ShowMore shown={count} total={lines.length} onMore={() => setCount(count + 5 * ROWS)} />
     </>
   );
 }

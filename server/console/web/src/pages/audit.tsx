@@ -6,7 +6,7 @@ import { type Page, search } from "../api";
 import { NEWEST_FIRST, asked } from "../admin/audited";
 import { ClearFilters, DateFilter, FilterChoice } from "../ui/list";
 import { useData } from "../api/live";
-import { Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed } from "../ui/parts";
+import { Empty, InstanceLink, Loaded, More, Row, Table, Take, TimeCell, Typed } from "../ui/parts";
 import { named, text } from "../text";
 
 type Change = Api["AuditLogEntryItem"];
@@ -59,9 +59,7 @@ function Changes({ items }: { items: Change[] }) {
     <Table head={head} sort={address.value.query.sort ?? NEWEST_FIRST}>
       {items.map((change) => (
         <Row key={change.auditLogKey}>
-          <td>
-            <Time at={change.timestamp} />
-          </td>
+          <TimeCell at={change.timestamp} />
           <th scope="row">{change.actorId ?? text.common.none}</th>
           <td>{named(audit.kinds, change.actorType)}</td>
           <td title={change.request}>{named(audit.operations, change.operationType)}</td>

@@ -4,7 +4,7 @@ import type { Api } from "../api/types";
 import { type Call, ask, get, getText } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { Act, CopyAs, Empty, Loaded, May, Table, Time, bytes, tell } from "../ui/parts";
+import { Act, CopyAs, Empty, Loaded, May, Table, TimeCell, bytes, tell } from "../ui/parts";
 import { Confirm } from "../ui/request";
 import { text } from "../text";
 
@@ -60,13 +60,9 @@ function Rows({ items }: { items: Backup[] }) {
             <td class="name">
               <State of={state} />
             </td>
-            <td>
-              <Time at={dateOf(beganMs)} />
-            </td>
+            <TimeCell at={dateOf(beganMs)} />
             <td class="numeric">{bytes(size)}</td>
-            <td>
-              <Time at={dateOf(logToMs)} />
-            </td>
+            <TimeCell at={dateOf(logToMs)} />
             <td class="actions end">
               <May do="system:change">
                 <Confirm

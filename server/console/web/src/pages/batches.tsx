@@ -6,7 +6,7 @@ import { type Batch, type BatchItem, changeCall, isOver, passed } from "../batch
 import { told } from "../batch/bulk";
 import { common } from "../incident/cause";
 import { useData } from "../api/live";
-import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Table, Time, duration } from "../ui/parts";
+import { Act, CopyAs, Empty, InstanceLink, Loaded, LoadedPage, Row, Table, Time, TimeCell, duration } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { formatted, named, text } from "../text";
 
@@ -46,37 +46,28 @@ export function Batches() {
   return (
     <>
       <h1>{text.pages.batches}</h1>
-      <Loaded data={data}>
-        {({ items, page }) =>
-          items.length === 0 ? (
-            <Empty title={batches.empty} hint={batches.emptyHint} />
-          ) : (
-            <>
-              <Table head={head} sort={sort}>
-                {items.map((batch) => (
-                  <Row key={batch.batchOperationKey}>
-                    <td>
-                      <a href={href(["batches", batch.batchOperationKey])}>{nameOf(batch)}</a>
-                    </td>
-                    <td>
-                      <StateOf batch={batch} />
-                    </td>
-                    <td>
-                      <Gauge batch={batch} />
-                    </td>
-                    <td>
-                      <Time at={batch.startDate} />
-                    </td>
-                    <td>{batch.startDate ? duration(batch.startDate, batch.endDate) : text.common.none}</td>
-                    <td>{batch.actorId ?? text.common.none}</td>
-                  </Row>
-                ))}
-              </Table>
-              <More shown={items.length} page={page} />
-            </>
-          )
-        }
-      </Loaded>
+      <LoadedPage data={data} empty={<Empty title={batches.empty} hint={batches.emptyHint} />}>
+        {(items) => (
+          <Table head={head} sort={sort}>
+            {items.map((batch) => (
+              <Row key={batch.batchOperationKey}>
+                <td>
+                  <a href={href(["batches", batch.batchOperationKey])}>{nameOf(batch)}</a>
+                </td>
+                <td>
+                  <StateOf batch={batch} />
+                </td>
+                <td>
+                  <Gauge batch={batch} />
+                </td>
+                <TimeCell at={batch.startDate} />
+                <td>{batch.startDate ? duration(batch.startDate, batch.endDate) : text.common.none}</td>
+                <td>{batch.actorId ?? text.common.none}</td>
+              </Row>
+            ))}
+          </Table>
+        )}
+      </LoadedPage>
     </>
   );
 }

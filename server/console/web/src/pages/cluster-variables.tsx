@@ -8,7 +8,7 @@ import { type Json, type Call, type Page, RawJson, ask, get, search } from "../a
 import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Dialog, Empty, InputField, Loaded, May, Message, More, Row, Table, Take, tell } from "../ui/parts";
+import { Act, Dialog, Empty, InputField, LoadedPage, May, Message, Row, Table, Take, tell } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { text } from "../text";
 import { SendActions } from "../ui/request";
@@ -70,36 +70,29 @@ export function ClusterVariables() {
           </May>
         </p>
       </header>
-      <Loaded data={data}>
-        {({ items, page }) =>
-          items.length === 0 ? (
-            <Empty title={labels.empty} hint={labels.emptyHint} />
-          ) : (
-            <>
-              <Table head={head} sort={sort}>
-                {items.map((item) => (
-                  <Row key={pathOf(item)}>
-                    <td class="name">{item.name}</td>
-                    <td class="name">{item.tenantId ?? <span class="hint">{labels.global}</span>}</td>
-                    <td>
-                      <Message of={item.value} />
-                    </td>
-                    <td>
-                      <May do="process:deploy">
-                        {/* The list may have only the start of the value. */}
-                        <Act kind="quiet" do={async () => setEdited(await get(pathOf(item)))}>
-                          {labels.edit}
-                        </Act>
-                      </May>
-                    </td>
-                  </Row>
-                ))}
-              </Table>
-              <More shown={items.length} page={page} />
-            </>
-          )
-        }
-      </Loaded>
+      <LoadedPage data={data} empty={<Empty title={labels.empty} hint={labels.emptyHint} />}>
+        {(items) => (
+          <Table head={head} sort={sort}>
+            {items.map((item) => (
+              <Row key={pathOf(item)}>
+                <td class="name">{item.name}</td>
+                <td class="name">{item.tenantId ?? <span class="hint">{labels.global}</span>}</td>
+                <td>
+                  <Message of={item.value} />
+                </td>
+                <td>
+                  <May do="process:deploy">
+                    {/* The list may have only the start of the value. */}
+                    <Act kind="quiet" do={async () => setEdited(await get(pathOf(item)))}>
+                      {labels.edit}
+                    </Act>
+                  </May>
+                </td>
+              </Row>
+            ))}
+          </Table>
+        )}
+      </LoadedPage>
       {edited !== undefined && <Edit stored={edited} onClose={() => setEdited(undefined)} />}
     </>
   );

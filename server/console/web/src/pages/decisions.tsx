@@ -7,7 +7,7 @@ import { EvaluationRows } from "../decision/evaluations";
 import { DeployButton } from "../process/deploy";
 import { DateFilter } from "../ui/list";
 import { useData } from "../api/live";
-import { Empty, Loaded, More, Row, Table, Take } from "../ui/parts";
+import { Empty, Loaded, LoadedPage, Row, Table, Take } from "../ui/parts";
 import { ROWS_MAX, between, isInvalidDate, limitOf, sortOf } from "../api/query";
 import { text } from "../text";
 
@@ -31,18 +31,9 @@ export function Evaluations({ decision, chosen }: { decision?: string; chosen?: 
         <Take what="decision-instances" search={asked} />
       </div>
       {isInvalid && <p class="trouble">{text.instances.faults.date}</p>}
-      <Loaded data={data}>
-        {({ items, page }) =>
-          items.length === 0 ? (
-            <p class="hint">{text.decisions.none}</p>
-          ) : (
-            <>
-              <EvaluationRows items={items} sort={sort} chosen={chosen} />
-              <More shown={items.length} page={page} />
-            </>
-          )
-        }
-      </Loaded>
+      <LoadedPage data={data} empty={<p class="hint">{text.decisions.none}</p>}>
+        {(items) => <EvaluationRows items={items} sort={sort} chosen={chosen} />}
+      </LoadedPage>
     </>
   );
 }

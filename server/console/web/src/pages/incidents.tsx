@@ -11,7 +11,9 @@ import { tidemill } from "../api/command";
 import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../ui/list";
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
-import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Switch, Table, Take, Time, Typed, ago, tell } from "../ui/parts";
+import {
+  Act, CopyAs, Empty, InstanceCell, InstanceLink, Loaded, More, Row, Switch, Table, Take, Time, TimeCell, Typed, ago, tell,
+} from "../ui/parts";
 import { between, isInvalidDate, limitOf, sortOf } from "../api/query";
 import { retry, retryCalls } from "../incident/retry";
 import { may } from "../api/session";
@@ -156,17 +158,13 @@ function IncidentList({ filter }: { filter: Filter }) {
             {selection.rows.map((incident) => (
               <Row key={incident.incidentKey}>
                 {canSelect && selection.cell(incident)}
-                <td>
-                  <InstanceLink of={incident.processInstanceKey} />
-                </td>
+                <InstanceCell of={incident.processInstanceKey} />
                 <td class="name">{incident.processName}</td>
                 <td class="name">{incident.elementName}</td>
                 <td class="message">
                   <span class="clamped">{incident.errorMessage}</span>
                 </td>
-                <td>
-                  <Time at={incident.creationTime} />
-                </td>
+                <TimeCell at={incident.creationTime} />
               </Row>
             ))}
           </Table>

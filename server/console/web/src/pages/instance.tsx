@@ -28,7 +28,7 @@ import { useData } from "../api/live";
 import { type Model, hasNoneStart, readModel } from "../diagram/model";
 import { withNames } from "../diagram/names";
 import {
-  Act, CopyAs, Empty, InputField, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration,
+  Act, CopyAs, Empty, InputField, InstanceCell, InstanceLink, Loaded, May, Message, Pill, Row, ShowMore, Table, Time, duration,
 } from "../ui/parts";
 import { type LogRecord, RecordRows } from "../ui/records";
 import { retryCalls } from "../incident/retry";
@@ -174,9 +174,7 @@ function Calls({ called }: { called: InstanceItem[] }) {
     <Table head={[key, process, state]}>
       {called.map((instance) => (
         <Row key={instance.processInstanceKey}>
-          <td>
-            <InstanceLink of={instance.processInstanceKey} />
-          </td>
+          <InstanceCell of={instance.processInstanceKey} />
           <td class="name">{instance.processDefinitionName ?? instance.processDefinitionId}</td>
           <td>
             <Pill state={instance.state} hasIncident={instance.hasIncident} isStuck={instance.isStuck} />
@@ -197,14 +195,7 @@ function Records({ records }: { records: LogRecord[] }) {
         <InputField label={text.records.filter} type="search" value={find} onValue={setFind} />
       </div>
       <RecordRows records={shown.slice(0, count)} />
-      {shown.length > count && (
-        <p class="more">
-          {text.common.shown(count, shown.length, false)}
-          <button type="button" onClick={() => setCount(count + 5 * RECORDS_SHOWN)}>
-            {text.common.more}
-          </button>
-        </p>
-      )}
+      <ShowMore shown={count} total={shown.length} onMore={() => setCount(count + 5 * RECORDS_SHOWN)} />
     </>
   );
 }

@@ -13,7 +13,7 @@ import { ClearFilters, DateFilter, FilterChoice, ProcessFilter, SelectionBar, us
 import { useData } from "../api/live";
 import { withNames } from "../diagram/names";
 import {
-  Act, Checkbox, Empty, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration, millis,
+  Act, Checkbox, Empty, InstanceCell, LoadedPage, Pill, Row, Table, Take, TimeCell, Typed, duration, millis,
 } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { runningByVersion } from "../process/running";
@@ -121,9 +121,7 @@ function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches
         {selection.rows.map((instance) => (
           <Row key={instance.processInstanceKey}>
             {canSelect && selection.cell(instance)}
-            <td>
-              <InstanceLink of={instance.processInstanceKey} />
-            </td>
+            <InstanceCell of={instance.processInstanceKey} />
             {hasBusinessIds && <td class="name">{instance.businessId ?? text.common.none}</td>}
             <td class="name">
               {instance.processDefinitionName ?? instance.processDefinitionId}{" "}
@@ -132,12 +130,8 @@ function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches
             <td>
               <Pill state={instance.state} hasIncident={instance.hasIncident} isStuck={instance.isStuck} />
             </td>
-            <td>
-              <Time at={instance.startDate} />
-            </td>
-            <td>
-              <Time at={instance.endDate} />
-            </td>
+            <TimeCell at={instance.startDate} />
+            <TimeCell at={instance.endDate} />
             <td class="numeric">{duration(instance.startDate, instance.endDate)}</td>
           </Row>
         ))}
@@ -264,18 +258,9 @@ export function Instances() {
       )}
       {!fault && LINK_PARAMETERS.some((name) => query[name]) && <LinkConditions query={query} />}
       {!fault && (
-        <Loaded data={found}>
-          {({ items, page }) =>
-            items.length === 0 ? (
-              <Empty title={instances.empty} hint={instances.emptyHint} />
-            ) : (
-              <>
-                <InstanceRows items={items} matches={matches} />
-                <More shown={items.length} page={page} />
-              </>
-            )
-          }
-        </Loaded>
+        <LoadedPage data={found} empty={<Empty title={instances.empty} hint={instances.emptyHint} />}>
+          {(items) => <InstanceRows items={items} matches={matches} />}
+        </LoadedPage>
       )}
     </>
   );

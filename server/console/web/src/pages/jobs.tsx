@@ -10,7 +10,7 @@ import { JobDialog } from "../job/actions";
 import { ClearFilters, FilterChoice, ProcessFilter } from "../ui/list";
 import { useData } from "../api/live";
 import { type Named, pageWithNames } from "../diagram/names";
-import { CopyAs, Empty, InstanceLink, Loaded, Message, More, Row, Table, Take, Time, ago } from "../ui/parts";
+import { CopyAs, Empty, InstanceCell, Loaded, LoadedPage, Message, Row, Table, Take, TimeCell, ago } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { may } from "../api/session";
 import { formatted, named, text } from "../text";
@@ -49,17 +49,13 @@ export function JobRows({ jobs, sort }: { jobs: (Job & Named)[]; sort?: string }
       <Table head={head} sort={sort}>
         {jobs.map((job) => (
           <Row key={job.jobKey}>
-            <td>
-              <InstanceLink of={job.processInstanceKey} />
-            </td>
+            <InstanceCell of={job.processInstanceKey} />
             <td class="name">{job.type}</td>
             <td class="name">{job.elementName}</td>
             <td>{named(text.jobStates, job.waitsFor ?? (job.state === "CREATED" && isActivated(job) ? "ACTIVATED" : job.state))}</td>
             <td class="numeric">{job.retries}</td>
             <td class="name">{job.worker || text.common.none}</td>
-            <td>
-              <Time at={job.creationTime} />
-            </td>
+            <TimeCell at={job.creationTime} />
             {head.includes(error) && (
               <td class="message">
                 <Message of={job.errorMessage} />
@@ -112,9 +108,7 @@ function Workers({ type }: { type: string }) {
             {items.map((item) => (
               <tr key={item.worker} data-row>
                 <th scope="row">{item.worker || text.common.none}</th>
-                <td>
-                  <Time at={item.latest} />
-                </td>
+                <TimeCell at={item.latest} />
                 <td class="numeric">{item.completed}</td>
                 <td class={item.failed > 0 ? "numeric bad" : "numeric"}>{item.failed}</td>
               </tr>
@@ -178,18 +172,9 @@ function JobList() {
         <Take what="jobs" search={asked} />
         {type && <CopyAs command={tidemill("worker", type, "--jobs", "1")} />}
       </div>
-      <Loaded data={data}>
-        {({ items, page }) =>
-          items.length === 0 ? (
-            <p class="hint">{text.jobs.noneFound}</p>
-          ) : (
-            <>
-              <JobRows jobs={items} sort={sort} />
-              <More shown={items.length} page={page} />
-            </>
-          )
-        }
-      </Loaded>
+      <LoadedPage data={data} empty={<p class="hint">{text.jobs.noneFound}</p>}>
+        {(items) => <JobRows jobs={items} sort={sort} />}
+      </LoadedPage>
     </>
   );
 }

@@ -8,7 +8,7 @@ import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
-import { Dialog, Empty, Field, InputField, InstanceLink, Loaded, May, More, Row, Table, Take, Time } from "../ui/parts";
+import { Dialog, Empty, Field, InputField, InstanceLink, LoadedPage, May, Row, Table, Take, TimeCell } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { may } from "../api/session";
 import { text } from "../text";
@@ -83,50 +83,41 @@ export function Messages() {
           </May>
         </p>
       </header>
-      <Loaded data={data}>
-        {({ items, page }) =>
-          items.length === 0 ? (
-            <Empty title={text.messages.empty} hint={text.messages.emptyHint} />
-          ) : (
-            <>
-              <Table head={head} sort={sort}>
-                {items.map((item) => {
-                  const { messageName: name, correlationKey } = item;
-                  return (
-                    <Row key={item.messageSubscriptionKey}>
-                      <td>
-                        <button
-                          type="button"
-                          class="link"
-                          title={text.messages.publish}
-                          disabled={!may("process:start")}
-                          onClick={() => setMessage({ name, correlationKey: correlationKey ?? "" })}
-                        >
-                          {name}
-                        </button>
-                      </td>
-                      <td class="name">{correlationKey}</td>
-                      <td>
-                        {item.processInstanceKey ? (
-                          <InstanceLink of={item.processInstanceKey} />
-                        ) : (
-                          <span class="hint">{text.messages.start}</span>
-                        )}
-                      </td>
-                      <td class="name">{item.processName}</td>
-                      <td class="name">{item.elementName}</td>
-                      <td>
-                        <Time at={item.lastUpdatedDate} />
-                      </td>
-                    </Row>
-                  );
-                })}
-              </Table>
-              <More shown={items.length} page={page} />
-            </>
-          )
-        }
-      </Loaded>
+      <LoadedPage data={data} empty={<Empty title={text.messages.empty} hint={text.messages.emptyHint} />}>
+        {(items) => (
+          <Table head={head} sort={sort}>
+            {items.map((item) => {
+              const { messageName: name, correlationKey } = item;
+              return (
+                <Row key={item.messageSubscriptionKey}>
+                  <td>
+                    <button
+                      type="button"
+                      class="link"
+                      title={text.messages.publish}
+                      disabled={!may("process:start")}
+                      onClick={() => setMessage({ name, correlationKey: correlationKey ?? "" })}
+                    >
+                      {name}
+                    </button>
+                  </td>
+                  <td class="name">{correlationKey}</td>
+                  <td>
+                    {item.processInstanceKey ? (
+                      <InstanceLink of={item.processInstanceKey} />
+                    ) : (
+                      <span class="hint">{text.messages.start}</span>
+                    )}
+                  </td>
+                  <td class="name">{item.processName}</td>
+                  <td class="name">{item.elementName}</td>
+                  <TimeCell at={item.lastUpdatedDate} />
+                </Row>
+              );
+            })}
+          </Table>
+        )}
+      </LoadedPage>
       <Timers />
       {message && <Publish message={message} onClose={() => setMessage(undefined)} />}
     </>

@@ -5,7 +5,7 @@ import { FAILED_JOBS, type Filter, OPEN_JOB_STATES, OPEN_TASK_STATES, type Page,
 import { groups } from "../incident/cause";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
-import { Empty, InstanceLink, Loaded, Row, Table, Tile, Time, Trouble } from "../ui/parts";
+import { Empty, InstanceLink, Loaded, Row, Table, Tile, TimeCell, Trouble } from "../ui/parts";
 import { sortOf } from "../api/query";
 import { text } from "../text";
 import { DeployButton } from "../process/deploy";
@@ -54,9 +54,7 @@ function Delayed({ state, items, page }: Awaited<ReturnType<typeof loadDelayed>>
               <InstanceLink of={it.processInstanceKey} /> {it.businessId && <span class="business-id">{it.businessId}</span>}
             </td>
             <td class="name">{it.processDefinitionName ?? it.processDefinitionId}</td>
-            <td>
-              <Time at={it.startDate} />
-            </td>
+            <TimeCell at={it.startDate} />
           </Row>
         ))}
       </Table>

@@ -4,7 +4,7 @@ import { href } from "../shell/address";
 import { get, search } from "../api";
 import { useData } from "../api/live";
 import { withNames } from "../diagram/names";
-import { InstanceLink, Loaded, Row, Table, Time } from "../ui/parts";
+import { InstanceLink, Loaded, Row, Table, TimeCell } from "../ui/parts";
 import { mayForAll } from "../api/session";
 import { text } from "../text";
 import { topic } from "../api/topic";
@@ -46,9 +46,7 @@ export function Timers() {
                   const isStart = timer.processInstanceKeyText === "-1";
                   return (
                     <Row key={keyText}>
-                      <td>
-                        <Time at={new Date(timer.dueDate).toISOString()} />
-                      </td>
+                      <TimeCell at={new Date(timer.dueDate).toISOString()} />
                       <td>
                         {isStart ? <span class="hint">{text.messages.start}</span> : <InstanceLink of={timer.processInstanceKeyText} />}
                       </td>

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 
 import { type Query, go, href } from "../shell/address";
-import { Table, millis } from "../ui/parts";
+import { ShowMore, Table, millis } from "../ui/parts";
 import { formatted, locale, text } from "../text";
 import {
   type Distribution, type Figures, type Group, type InstanceQueries, MEASURES, type Measure, type Volume, groupScope, instancesOf, withOutcome,
@@ -58,15 +58,8 @@ function Share({ of }: { of: number }) {
 /** The first rows, and a button for the others. */
 function useRows<T>(all: T[]) {
   const [isWhole, setWhole] = useState(false);
-  const more = all.length > ROWS && !isWhole && (
-    <p class="more">
-      {text.common.shown(ROWS, all.length, false)}
-      <button type="button" onClick={() => setWhole(true)}>
-        {text.common.more}
-      </button>
-    </p>
-  );
-  return { rows: isWhole ? all : all.slice(0, ROWS), more };
+  const rows = isWhole ? all : all.slice(0, ROWS);
+  return { rows, more: <ShowMore shown={rows.length} total={all.length} onMore={() => setWhole(true)} /> };
 }
 
 export function Durations({ figures, scope }: Props) {

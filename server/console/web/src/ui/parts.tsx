@@ -5,11 +5,11 @@ import type { ComponentChildren, InputHTMLAttributes } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 
 import { href, refine } from "../shell/address";
-import { type Call, type Coverage, type Problem, type Search, problemOf, searchCall } from "../api";
+import { type Call, type Coverage, type Page, type Problem, type Search, problemOf, searchCall } from "../api";
 import { now } from "../api/clock";
 import { curl } from "../api/command";
 import type { Extend, Format } from "../api/download";
-import { refresh } from "../api/live";
+import { type Data, refresh } from "../api/live";
 import { ROWS_MAX } from "../api/query";
 import { type Permission, may } from "../api/session";
 import { LANGUAGES, type Language, choose, formatted, language, locale, named, text } from "../text";
@@ -336,7 +336,7 @@ export function Trouble({ problem }: { problem?: Problem }) {
 }
 
 /** Content, or why there is none. */
-export function Loaded<T>(props: { data: { value?: T; problem?: Problem }; children: (value: T) => ComponentChildren }) {
+export function Loaded<T>(props: { data: Data<T | undefined>; children: (value: T) => ComponentChildren }) {
   const { value, problem } = props.data;
   return (
     <>
@@ -423,6 +423,18 @@ export function Row({ children, isChosen }: { children: ComponentChildren; isCho
   );
 }
 
+export const TimeCell = ({ at }: { at?: string | null }) => (
+  <td>
+    <Time at={at} />
+  </td>
+);
+
+export const InstanceCell = ({ of }: { of: string }) => (
+  <td>
+    <InstanceLink of={of} />
+  </td>
+);
+
 const MORE_ROWS = 200;
 
 /** The number of rows in a list, and a button that raises the URL parameter `rows`. */
@@ -438,6 +450,34 @@ export function More({ shown, page }: { shown: number; page: { totalItems: numbe
         ) : (
           <span>{text.common.narrow}</span>
         ))}
+    </p>
+  );
+}
+
+/** The rows that a search has found, followed by their number. */
+export function LoadedPage<T>(props: {
+  data: Data<Page<T> | undefined>;
+  empty: ComponentChildren;
+  children: (items: T[]) => ComponentChildren;
+}) {
+  const content = ({ items, page }: Page<T>) => (
+    <>
+      {props.children(items)}
+      <More shown={items.length} page={page} />
+    </>
+  );
+  return <Loaded data={props.data}>{(found) => (found.items.length === 0 ? props.empty : content(found))}</Loaded>;
+}
+
+/** The button for further rows of a list that is already loaded, if it has any. */
+export function ShowMore({ shown, total, onMore }: { shown: number; total: number; onMore: () => void }) {
+  if (shown >= total) return null;
+  return (
+    <p class="more">
+      {text.common.shown(shown, total, false)}
+      <button type="button" onClick={onMore}>
+        {text.common.more}
+      </button>
     </p>
   );
 }
