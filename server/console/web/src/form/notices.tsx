@@ -8,17 +8,14 @@ import { type Change, described, entered, rebase } from "./changes";
 import { parseExactly, valueAt } from "./data";
 import { type Entry, type Input, hasInput, storedRow } from "./input";
 import type { Field } from "./schema";
-import { Choice, Message } from "../ui/parts";
+import { Choice, Fact, Message } from "../ui/parts";
 import { text } from "../text";
 
 function Value({ name, value }: { name: string; value: string }) {
   return (
-    <div>
-      <dt>{name}</dt>
-      <dd>
-        <Message of={value} />
-      </dd>
-    </div>
+    <Fact name={name}>
+      <Message of={value} />
+    </Fact>
   );
 }
 

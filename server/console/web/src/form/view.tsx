@@ -7,15 +7,11 @@ import { problemOf } from "../api";
 import { type FormOptions, type OpenForm, loadLibrary, openForm } from "./library";
 import type * as Library from "../libraries/forms";
 import { useData } from "../api/live";
-import { Loaded } from "../ui/parts";
+import { Alert, Loaded } from "../ui/parts";
 import { language, text } from "../text";
 
 function BadForm({ error }: { error: unknown }) {
-  return (
-    <p class="trouble" role="alert">
-      {text.editor.badForm} {problemOf(error).message}
-    </p>
-  );
+  return <Alert>{text.editor.badForm} {problemOf(error).message}</Alert>;
 }
 
 /** Also catches the errors of a schema that cannot be read. */

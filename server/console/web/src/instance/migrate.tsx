@@ -7,7 +7,7 @@ import { tidemill } from "../api/command";
 import { useData } from "../api/live";
 import { MappingFields, NO_CHOICES, migrationBody, migrationOptions, nameIn } from "./mapping";
 import { type Model, readModel } from "../diagram/model";
-import { Choice, Dialog, Loaded, Trouble } from "../ui/parts";
+import { Alert, Choice, Dialog, Loaded, Trouble } from "../ui/parts";
 import { Warnings, useInstancePlan } from "./plan";
 import { text } from "../text";
 import { versionOptions } from "../process/version-options";
@@ -28,9 +28,7 @@ function Plan({ instance, model, target, to, onClose }: Change & { target: strin
       <MappingFields process={instance.processDefinitionId} from={model} to={to} unmapped={plan} choices={choices} onChoices={setChoices} />
       <Trouble problem={problem} />
       {plan?.rejection && (
-        <p class="trouble" role="alert">
-          {missing === undefined ? plan.rejection.detail : text.migrate.needsMapping(name(missing))}
-        </p>
+        <Alert>{missing === undefined ? plan.rejection.detail : text.migrate.needsMapping(name(missing))}</Alert>
       )}
       {plan && <Warnings warnings={plan.warnings} name={name} />}
       <SendActions

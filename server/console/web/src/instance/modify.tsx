@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Call } from "../api";
 import { JsonField, fault } from "../ui/json";
 import { type Model, type ModelElement, isFlowNode, isReachable } from "../diagram/model";
-import { Choice, Field, Trouble } from "../ui/parts";
+import { Alert, Choice, Field, Trouble } from "../ui/parts";
 import { Warnings, useInstancePlan } from "./plan";
 import { text } from "../text";
 import type { Draft } from "./draft";
@@ -145,11 +145,7 @@ export function ModifyPanel(props: Props) {
         </>
       )}
       <Trouble problem={problem} />
-      {plan?.rejection && (
-        <p class="trouble" role="alert">
-          {plan.rejection.detail}
-        </p>
-      )}
+      {plan?.rejection && <Alert>{plan.rejection.detail}</Alert>}
       {plan && <Warnings warnings={plan.warnings} name={name} />}
       {activates && (
         <details>

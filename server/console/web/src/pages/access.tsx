@@ -11,7 +11,7 @@ import { Permissions, loadRole } from "../admin/permissions";
 import { address, href, refine } from "../shell/address";
 import { type Page, type Call, get, search } from "../api";
 import { useData } from "../api/live";
-import { Empty, Loaded, May, More, Row, Table, Tabs, Take, Typed } from "../ui/parts";
+import { Empty, Loaded, May, More, PageHead, Row, Table, Tabs, Take, Typed } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { Opener, RequestDialog, TextField } from "../ui/request";
 import { may, session } from "../api/session";
@@ -63,8 +63,7 @@ function List({ kind }: { kind: Kind }) {
   const kinds = (Object.keys(KINDS) as Kind[]).filter((it) => it !== "mapping-rules" || hasProvider());
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.access}</h1>
+      <PageHead title={text.pages.access}>
         <div class="actions">
           <Take what={kind} search={query} extend={extend} />
           {may("system:change") && !(kind === "users" && hasProvider()) && (
@@ -73,7 +72,7 @@ function List({ kind }: { kind: Kind }) {
             </Opener>
           )}
         </div>
-      </header>
+      </PageHead>
       <Tabs label={text.pages.access} current={kind} tabs={kinds.map((it) => ({ id: it, name: access.kinds[it], to: href(["access", it]) }))} />
       <div class="filters">
         <Typed label={text.tasks.search} value={wanted} onValue={(search) => refine({ search })} />

@@ -6,7 +6,7 @@ import { type Page, search } from "../api";
 import { NEWEST_FIRST, asked } from "../admin/audited";
 import { ClearFilters, DateFilter, FilterChoice } from "../ui/list";
 import { useData } from "../api/live";
-import { Empty, InstanceLink, Loaded, More, Row, Table, Take, TimeCell, Typed } from "../ui/parts";
+import { Empty, InstanceLink, Loaded, More, PageHead, Row, Table, Take, TimeCell, Typed } from "../ui/parts";
 import { named, text } from "../text";
 
 type Change = Api["AuditLogEntryItem"];
@@ -106,10 +106,9 @@ export function Audit() {
   }
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.audit}</h1>
+      <PageHead title={text.pages.audit}>
         <Take what="audit-logs" search={asked(query)} />
-      </header>
+      </PageHead>
       <Filters query={query} />
       <Loaded data={data}>
         {({ items, page }) => (

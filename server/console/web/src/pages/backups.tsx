@@ -4,7 +4,7 @@ import type { Api } from "../api/types";
 import { type Call, ask, get, getText } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { Act, CopyAs, Empty, Loaded, May, Table, TimeCell, bytes, tell } from "../ui/parts";
+import { Act, CopyAs, Empty, Loaded, May, PageHead, Table, TimeCell, bytes, tell } from "../ui/parts";
 import { Confirm } from "../ui/request";
 import { text } from "../text";
 
@@ -89,8 +89,7 @@ export function Backups() {
   const { backups } = text;
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.backups}</h1>
+      <PageHead title={text.pages.backups}>
         {data.value && (
           <p class="actions">
             <CopyAs command={tidemill("backup", "list")} calls={[{ method: "GET", path: "/backups" }]} />
@@ -99,7 +98,7 @@ export function Backups() {
             </Act>
           </p>
         )}
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {(items) =>
           items === null ? (

@@ -8,7 +8,7 @@ import { type Json, type Call, type Page, RawJson, ask, get, search } from "../a
 import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Dialog, Empty, InputField, LoadedPage, May, Message, Row, Table, Take, tell } from "../ui/parts";
+import { Act, Dialog, Empty, InputField, LoadedPage, May, Message, PageHead, Row, Table, Take, tell } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { text } from "../text";
 import { SendActions } from "../ui/request";
@@ -59,8 +59,7 @@ export function ClusterVariables() {
   const head = [{ label: labels.name, sort: "name" }, { label: labels.tenant, sort: "tenantId" }, labels.value, ""];
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.variables}</h1>
+      <PageHead title={text.pages.variables}>
         <p class="actions">
           <Take what="cluster-variables" search={query} />
           <May do="process:deploy">
@@ -69,7 +68,7 @@ export function ClusterVariables() {
             </button>
           </May>
         </p>
-      </header>
+      </PageHead>
       <LoadedPage data={data} empty={<Empty title={labels.empty} hint={labels.emptyHint} />}>
         {(items) => (
           <Table head={head} sort={sort}>

@@ -6,7 +6,7 @@ import type { Api } from "../api/types";
 import { type Topology, ask, get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { Act, Choice, CloseButton, CopyAs, Dialog, Loaded, Table, Time, bytes, tell } from "../ui/parts";
+import { Act, Choice, CloseButton, CopyAs, Dialog, Fact, Loaded, PageHead, Table, Time, bytes, tell } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 
@@ -133,12 +133,9 @@ function Partitions({ state }: { state: ClusterState }) {
 
 export function Moment({ name, ms = null }: { name: string; ms?: number | null }) {
   return (
-    <div>
-      <dt>{name}</dt>
-      <dd>
-        <Time at={ms === null ? null : new Date(ms).toISOString()} />
-      </dd>
-    </div>
+    <Fact name={name}>
+      <Time at={ms === null ? null : new Date(ms).toISOString()} />
+    </Fact>
   );
 }
 
@@ -154,12 +151,7 @@ function Disk({ health, history }: { health?: Health; history?: HistoryUse | nul
           </dd>
         </div>
       )}
-      {health?.backups === null && (
-        <div>
-          <dt>{cluster.lastBackup}</dt>
-          <dd>{cluster.noStore}</dd>
-        </div>
-      )}
+      {health?.backups === null && <Fact name={cluster.lastBackup}>{cluster.noStore}</Fact>}
       {health?.backups && (
         <>
           <Moment name={cluster.lastBackup} ms={health.backups.last_backup_ms} />
@@ -167,13 +159,10 @@ function Disk({ health, history }: { health?: Health; history?: HistoryUse | nul
         </>
       )}
       {history && (
-        <div>
-          <dt>{cluster.history}</dt>
-          <dd>
-            <progress max={history.bytesMax} value={history.bytes} aria-label={cluster.history} />{" "}
-            {cluster.budget(bytes(history.bytes), bytes(history.bytesMax), history.days, history.daysMax)}
-          </dd>
-        </div>
+        <Fact name={cluster.history}>
+          <progress max={history.bytesMax} value={history.bytes} aria-label={cluster.history} />{" "}
+          {cluster.budget(bytes(history.bytes), bytes(history.bytesMax), history.days, history.daysMax)}
+        </Fact>
       )}
     </dl>
   );
@@ -194,10 +183,9 @@ export function Cluster() {
   const more = useData(operations);
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.cluster}</h1>
+      <PageHead title={text.pages.cluster}>
         <CopyAs command={tidemill("status")} calls={[{ method: "GET", path: "topology" }]} />
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {(topology) => {
           const { brokers, partitionsCount, replicationFactor } = topology;

@@ -12,7 +12,7 @@ import { DecisionLogic } from "../decision/logic";
 import { Findings, useFindings } from "../process/findings";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Choice, CopyAs, Empty, Field, InstanceLink, Loaded, May, Switch, Time, Trouble } from "../ui/parts";
+import { Act, Choice, CopyAs, Empty, Fact, Field, InstanceLink, Loaded, May, Section, Switch, Time, Trouble } from "../ui/parts";
 import { ROWS_MAX, sortOf } from "../api/query";
 import { text } from "../text";
 import { type Decision, Evaluations } from "./decisions";
@@ -58,8 +58,7 @@ function Evaluate({ decision, inputs, onResult }: { decision: Decision; inputs: 
     setJson(json === undefined ? tidy(toJson(variablesOf(all, values))) : undefined);
   };
   return (
-    <section class="panel" aria-label={text.decisions.tryIt}>
-      <h2>{text.decisions.tryIt}</h2>
+    <Section kind="panel" title={text.decisions.tryIt}>
       {json === undefined ? (
         inputs.map((input) => {
           const name = input.path.join(".");
@@ -80,7 +79,7 @@ function Evaluate({ decision, inputs, onResult }: { decision: Decision; inputs: 
           {text.decisions.evaluate}
         </Act>
       </p>
-    </section>
+    </Section>
   );
 }
 
@@ -107,12 +106,9 @@ function Result({ outcome, failure, stored }: { outcome?: Outcome; failure: stri
       )}
       <dl class="facts">
         {outcome?.evaluatedInputs.map(({ inputId, inputName, inputValue }) => (
-          <div key={inputId}>
-            <dt>{inputName || inputId}</dt>
-            <dd>
-              <code>{inputValue}</code>
-            </dd>
-          </div>
+          <Fact key={inputId} name={inputName || inputId}>
+            <code>{inputValue}</code>
+          </Fact>
         ))}
       </dl>
     </section>

@@ -7,7 +7,7 @@ import { EvaluationRows } from "../decision/evaluations";
 import { DeployButton } from "../process/deploy";
 import { DateFilter } from "../ui/list";
 import { useData } from "../api/live";
-import { Empty, Loaded, LoadedPage, Row, Table, Take } from "../ui/parts";
+import { Empty, Loaded, LoadedPage, PageHead, Row, Table, Take } from "../ui/parts";
 import { ROWS_MAX, between, isInvalidDate, limitOf, sortOf } from "../api/query";
 import { text } from "../text";
 
@@ -42,10 +42,9 @@ export function Decisions() {
   const data = useData(() => search("decision-definitions", { filter: { isLatestVersion: true }, sort: sortOf("name"), limit: ROWS_MAX }));
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.decisions}</h1>
+      <PageHead title={text.pages.decisions}>
         <DeployButton />
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {({ items, page }) =>
           items.length === 0 ? (

@@ -12,7 +12,8 @@ import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } f
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
 import {
-  Act, CopyAs, Empty, InstanceCell, InstanceLink, Loaded, More, Row, Switch, Table, Take, Time, TimeCell, Typed, ago, tell,
+  Act, CopyAs, Empty, InstanceCell, InstanceLink, Loaded, More, PageHead, Row, Switch, Table, Take, Time, TimeCell, Typed, ago,
+  tell,
 } from "../ui/parts";
 import { between, isInvalidDate, limitOf, sortOf } from "../api/query";
 import { retry, retryCalls } from "../incident/retry";
@@ -200,15 +201,14 @@ export function Incidents() {
   const { incidents } = text;
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.incidents}</h1>
+      <PageHead title={text.pages.incidents}>
         {isCurrent && (
           <p class="actions">
             <Take what="incidents" search={{ filter }} command={isFiltered ? undefined : tidemill("incidents")} />
             {shown.length > 0 && <Bulk name={text.instances.retryAll} what="incident-resolution" body={{ incidentFilter: filter }} />}
           </p>
         )}
-      </header>
+      </PageHead>
       {(shown.length > 0 || isFiltered) && (
         <div class="filters">
           <Switch

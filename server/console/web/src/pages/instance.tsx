@@ -28,7 +28,8 @@ import { useData } from "../api/live";
 import { type Model, hasNoneStart, readModel } from "../diagram/model";
 import { withNames } from "../diagram/names";
 import {
-  Act, CopyAs, Empty, InputField, InstanceCell, InstanceLink, Loaded, May, Message, Pill, Row, ShowMore, Table, Time, duration,
+  Act, BusinessId, CopyAs, Empty, InputField, InstanceCell, InstanceLink, Loaded, May, Message, Pill, Row, ShowMore, Table, Time,
+  duration,
 } from "../ui/parts";
 import { type LogRecord, RecordRows } from "../ui/records";
 import { retryCalls } from "../incident/retry";
@@ -250,9 +251,7 @@ function Head({ found, records, model, onModify }: { found: Found; records: LogR
         <p class="hint">
           {instance.businessId && (
             <>
-              <span class="business-id" title={text.columns.businessId}>
-                {instance.businessId}
-              </span>{" "}
+              <BusinessId of={instance.businessId} />{" "}
             </>
           )}
           <span class="key">{instance.processInstanceKey}</span> ·{" "}

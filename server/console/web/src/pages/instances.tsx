@@ -13,7 +13,7 @@ import { ClearFilters, DateFilter, FilterChoice, ProcessFilter, SelectionBar, us
 import { useData } from "../api/live";
 import { withNames } from "../diagram/names";
 import {
-  Act, Checkbox, Empty, InstanceCell, LoadedPage, Pill, Row, Table, Take, TimeCell, Typed, duration, millis,
+  Act, Checkbox, Empty, InstanceCell, LoadedPage, PageHead, Pill, Row, Table, Take, TimeCell, Typed, duration, millis,
 } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { runningByVersion } from "../process/running";
@@ -219,8 +219,7 @@ export function Instances() {
   const { instances, columns } = text;
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.instances}</h1>
+      <PageHead title={text.pages.instances}>
         <div class="actions">
           {matches && (
             <Take what="process-instances" search={matches.search} extend={exportsVariables ? withVariables : undefined}>
@@ -229,7 +228,7 @@ export function Instances() {
           )}
           {matches && <Actions matches={matches} />}
         </div>
-      </header>
+      </PageHead>
       {!found.problem?.lacksHistory && (
         <div class="filters">
           <FilterChoice label={instances.state} name="state" options={Object.entries({ ...text.states, ...instances.states })} />

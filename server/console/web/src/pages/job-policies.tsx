@@ -7,7 +7,7 @@ import { href } from "../shell/address";
 import { type Call, ask, get, problemOf } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { Act, CopyAs, Empty, Loaded, May, Table } from "../ui/parts";
+import { Act, CopyAs, Empty, Loaded, May, PageHead, Table } from "../ui/parts";
 import { Confirm, Opener, RequestDialog, TextField } from "../ui/request";
 import { type Permission, may } from "../api/session";
 import { formatted, text } from "../text";
@@ -249,13 +249,12 @@ function PolicyList() {
   const data = useData(() => get("job-policies"));
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.policies}</h1>
+      <PageHead title={text.pages.policies}>
         <p class="actions">
           <CopyAs command={tidemill("job-policy", "list")} calls={[{ method: "GET", path: "job-policies" }]} />
           <Add kind={POLICY} />
         </p>
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {({ items }) =>
           items.length === 0 ? (

@@ -7,7 +7,7 @@ import { type Problem, get, problemOf } from "../api";
 import { tidemill } from "../api/command";
 import { isLive } from "../api/live";
 import { topic } from "../api/topic";
-import { CopyAs, Empty, InstanceLink, Trouble, Typed, ago } from "../ui/parts";
+import { CopyAs, Empty, InstanceLink, PageHead, Trouble, Typed, ago } from "../ui/parts";
 import { type LogRecord, RecordRows, inWords } from "../ui/records";
 import { text } from "../text";
 import { FilterChoice } from "../ui/list";
@@ -85,10 +85,9 @@ export function Live() {
   const isFiltered = [type, intent, process, instance].some((filter) => filter !== "");
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.live}</h1>
+      <PageHead title={text.pages.live}>
         <CopyAs command={tidemill("records", "--follow")} />
-      </header>
+      </PageHead>
       <div class="filters">
         <FilterChoice label={columns.type} name="type" options={TYPES.map((name) => [name, inWords(name)])} />
         <Typed label={text.records.what} value={intent} hint="CREATED" onValue={(intent) => refine({ intent: intent.trim().toUpperCase() })} />

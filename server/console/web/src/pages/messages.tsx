@@ -8,7 +8,9 @@ import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { useData } from "../api/live";
 import { pageWithNames } from "../diagram/names";
-import { Dialog, Empty, Field, InputField, InstanceLink, LoadedPage, May, Row, Table, Take, TimeCell } from "../ui/parts";
+import {
+  Dialog, Empty, Field, InputField, InstanceLink, LoadedPage, May, PageHead, Row, Table, Take, TimeCell,
+} from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
 import { may } from "../api/session";
 import { text } from "../text";
@@ -72,8 +74,7 @@ export function Messages() {
   ];
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.messages}</h1>
+      <PageHead title={text.pages.messages}>
         <p class="actions">
           <Take what="message-subscriptions" search={asked} />
           <May do="process:start">
@@ -82,7 +83,7 @@ export function Messages() {
             </button>
           </May>
         </p>
-      </header>
+      </PageHead>
       <LoadedPage data={data} empty={<Empty title={text.messages.empty} hint={text.messages.emptyHint} />}>
         {(items) => (
           <Table head={head} sort={sort}>

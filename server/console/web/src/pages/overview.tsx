@@ -5,7 +5,7 @@ import { FAILED_JOBS, type Filter, OPEN_JOB_STATES, OPEN_TASK_STATES, type Page,
 import { groups } from "../incident/cause";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
-import { Empty, InstanceLink, Loaded, Row, Table, Tile, TimeCell, Trouble } from "../ui/parts";
+import { Empty, InstanceLink, Loaded, PageHead, Row, Table, Tile, TimeCell, Trouble } from "../ui/parts";
 import { sortOf } from "../api/query";
 import { text } from "../text";
 import { DeployButton } from "../process/deploy";
@@ -73,10 +73,9 @@ export function Overview() {
   const { overview } = text;
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.overview}</h1>
+      <PageHead title={text.pages.overview}>
         <DeployButton />
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {({ processes, causes, tasks, failing }) => {
           if (processes.length === 0) {

@@ -4,7 +4,7 @@ import { address, href } from "../shell/address";
 import { type Page, type ProcessCount, ask, searchAll } from "../api";
 import { DeployButton } from "../process/deploy";
 import { useData } from "../api/live";
-import { Empty, Loaded, Row, Table } from "../ui/parts";
+import { Empty, Loaded, PageHead, Row, Table } from "../ui/parts";
 import { comparator, sortOf } from "../api/query";
 import { text } from "../text";
 
@@ -72,10 +72,9 @@ export function Processes() {
   const { sort = "-incidents" } = address.value.query;
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.processes}</h1>
+      <PageHead title={text.pages.processes}>
         <DeployButton />
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {(items) =>
           items.length === 0 ? (

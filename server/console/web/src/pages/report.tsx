@@ -8,7 +8,7 @@ import { Diagram } from "../diagram/diagram";
 import { saveRows } from "../api/download";
 import { DateFilter } from "../ui/list";
 import { type Data, useData } from "../api/live";
-import { Act, Choice, CopyAs, Loaded, Tile, Trouble, Typed, millis } from "../ui/parts";
+import { Act, Choice, CopyAs, Loaded, Section, Tile, Trouble, Typed, millis } from "../ui/parts";
 import { isInvalidDate } from "../api/query";
 import { reportRows } from "../report/export";
 import { type Figures, instancesOf, periodBefore, withStep } from "../report/figures";
@@ -133,21 +133,18 @@ export function Report({ versions }: { versions: Definition[] }) {
             <>
               <Totals figures={figures} scope={scope} />
               {figures.variable && (
-                <section class="stack" aria-label={report.by(figures.variable)}>
-                  <h2>{report.by(figures.variable)}</h2>
+                <Section kind="stack" title={report.by(figures.variable)}>
                   <Groups figures={figures} scope={scope} variable={figures.variable} />
-                </section>
+                </Section>
               )}
-              <section class="stack" aria-label={report.volume}>
-                <h2>{report.volume}</h2>
+              <Section kind="stack" title={report.volume}>
                 <VolumeChart figures={figures} scope={scope} />
-              </section>
+              </Section>
               {figures.previous && (
-                <section class="stack" aria-label={report.previousPeriod}>
-                  <h2>{report.previousPeriod}</h2>
+                <Section kind="stack" title={report.previousPeriod}>
                   <Trouble problem={figures.previous.problem} />
                   {figures.previous.value && <Comparison figures={figures} previous={figures.previous.value} scope={scope} />}
-                </section>
+                </Section>
               )}
               <div class="pair wide-first">
                 <section class="stack" aria-label={text.columns.duration}>
@@ -156,16 +153,14 @@ export function Report({ versions }: { versions: Definition[] }) {
                   </h2>
                   <Durations figures={figures} scope={scope} />
                 </section>
-                <section class="stack" aria-label={report.outcomes}>
-                  <h2>{report.outcomes}</h2>
+                <Section kind="stack" title={report.outcomes}>
                   <Outcomes figures={figures} scope={scope} />
-                </section>
+                </Section>
               </div>
-              <section class="stack" aria-label={report.steps}>
-                <h2>{report.steps}</h2>
+              <Section kind="stack" title={report.steps}>
                 <Heat figures={figures} scope={scope} definition={definition} />
                 <Steps figures={figures} scope={scope} />
-              </section>
+              </Section>
               <p class="hint">{report.method}</p>
             </>
           )}

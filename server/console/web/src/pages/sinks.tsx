@@ -9,7 +9,7 @@ import { type Call, ask, get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
 import type { JsonObject } from "../api/merge-patch";
-import { Act, CopyAs, Empty, Loaded, May, Message, Row, Table, bytes, millis, tell } from "../ui/parts";
+import { Act, CopyAs, Empty, Loaded, May, Message, PageHead, Row, Table, bytes, millis, tell } from "../ui/parts";
 import { Confirm, Opener } from "../ui/request";
 import { may } from "../api/session";
 import { formatted, text } from "../text";
@@ -75,8 +75,7 @@ export function Sinks() {
   const data = useData(load);
   return (
     <>
-      <header class="head">
-        <h1>{text.pages.sinks}</h1>
+      <PageHead title={text.pages.sinks}>
         <div class="actions">
           <CopyAs command={tidemill("sinks", "list")} calls={[{ method: "GET", path: "/sinks" }]} />
           <May do="system:change">
@@ -85,7 +84,7 @@ export function Sinks() {
             </Opener>
           </May>
         </div>
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {(sinks) =>
           sinks.size === 0 ? (

@@ -4,7 +4,7 @@ import type { Api } from "../api/types";
 import { get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { CopyAs, Loaded } from "../ui/parts";
+import { CopyAs, Loaded, PageHead } from "../ui/parts";
 import { loadSession } from "../api/session";
 import { text } from "../text";
 import { Moment } from "./cluster";
@@ -30,10 +30,9 @@ export function Standby() {
   const data = useData(load);
   return (
     <>
-      <header class="head">
-        <h1>{text.standby.title}</h1>
+      <PageHead title={text.standby.title}>
         <CopyAs command={tidemill("standby", "status")} calls={[{ method: "GET", path: "/standby" }]} />
-      </header>
+      </PageHead>
       <Loaded data={data}>
         {(status) => {
           const [latest] = [...status.recoveryPoints].sort((one, other) => other.timeMs - one.timeMs);

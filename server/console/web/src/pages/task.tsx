@@ -9,7 +9,7 @@ import type { Submission } from "../form/data";
 import { completionError } from "../form/errors";
 import { SubmittedForm } from "../form/record";
 import { useData } from "../api/live";
-import { Due, Empty, InstanceLink, Loaded, Time } from "../ui/parts";
+import { BusinessId, Due, Empty, InstanceLink, Loaded, Time } from "../ui/parts";
 import { may } from "../api/session";
 import { Assignment } from "../task/assignment";
 import { type Permitted, loadContent, loadSubmission, loadWithActions } from "../task/content";
@@ -131,9 +131,7 @@ export function TaskDetails({ of, onDone, onPassedOn }: { of: string; onDone: ()
               <p class="hint">
                 {task.businessId && (
                   <>
-                    <span class="business-id" title={text.columns.businessId}>
-                      {task.businessId}
-                    </span>{" "}
+                    <BusinessId of={task.businessId} />{" "}
                   </>
                 )}
                 {task.processName || task.processDefinitionId} · {text.tasks.created} <Time at={task.creationDate} />

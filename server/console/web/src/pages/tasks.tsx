@@ -7,7 +7,7 @@ import { type Query, address, go, href, refine } from "../shell/address";
 import { now } from "../api/clock";
 import { type Selection, FilterChoice, ProcessFilter, SelectionBar, useSelection } from "../ui/list";
 import { useData } from "../api/live";
-import { Choice, Due, Empty, Loaded, More, Take, Time, Typed, tell } from "../ui/parts";
+import { BusinessId, Choice, Due, Empty, Loaded, More, Take, Time, Typed, tell } from "../ui/parts";
 import { ROWS_MAX, limitOf } from "../api/query";
 import { Opener } from "../ui/request";
 import { SavedFilters } from "../ui/saved-filters";
@@ -60,11 +60,7 @@ function Entry({ task, selection, isChosen, query }: { task: Task; selection?: S
       <a href={href(["tasks", task.userTaskKey], query)} class={obstacle && "blocked"} aria-current={isChosen ? "true" : undefined}>
         <span class="line">
           <strong>{task.name || task.elementId}</strong>
-          {task.businessId && (
-            <span class="business-id" title={text.columns.businessId}>
-              {task.businessId}
-            </span>
-          )}
+          {task.businessId && <BusinessId of={task.businessId} />}
         </span>
         {task.summary && <span>{task.summary}</span>}
         {obstacle && <span class="pill">{obstacle}</span>}

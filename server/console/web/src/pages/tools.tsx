@@ -7,7 +7,7 @@ import { loadClock } from "../api/clock";
 import { parseExactly } from "../form/data";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Choice, CopyAs, Field, InputField, Loaded, May, Time, Trouble, tell } from "../ui/parts";
+import { Act, Choice, CopyAs, Field, InputField, Loaded, May, Section, Time, Trouble, tell } from "../ui/parts";
 import { RequestForm, TextField } from "../ui/request";
 import { may, mayForAll, session } from "../api/session";
 import { locale, text } from "../text";
@@ -139,22 +139,19 @@ export function Tools() {
       <h1>{text.pages.tools}</h1>
       <div class="pair">
         <div class="stack">
-          <section class="panel" aria-label={tools.clock}>
-            <h2>{tools.clock}</h2>
+          <Section kind="panel" title={tools.clock}>
             {!session.value.isClockControlled ? <p class="hint">{tools.fixedClock}</p> : may("system:read") ? <Clock /> : <p class="hint">{tools.forbidden}</p>}
-          </section>
+          </Section>
           <May do="process:start">
-            <section class="panel" aria-label={tools.signal}>
-              <h2>{tools.signal}</h2>
+            <Section kind="panel" title={tools.signal}>
               <Signal />
-            </section>
+            </Section>
           </May>
         </div>
         {mayForAll("process:read") && (
-          <section class="panel" aria-label={tools.expression}>
-            <h2>{tools.expression}</h2>
+          <Section kind="panel" title={tools.expression}>
             <Expression />
-          </section>
+          </Section>
         )}
       </div>
     </>

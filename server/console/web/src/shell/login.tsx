@@ -1,11 +1,10 @@
 // Asks who is there: as a page at first, and over the page that one was at when a login has ended.
 
-import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import { address } from "./address";
 import { problemOf } from "../api";
-import { Act, Dialog, Empty, InputField, Languages } from "../ui/parts";
+import { Act, Alert, Dialog, Empty, InputField, Languages } from "../ui/parts";
 import { SIGNED_IN, type Refused, lastName, logIn, loadSession, logInAtProvider, session } from "../api/session";
 import { text } from "../text";
 
@@ -15,15 +14,6 @@ const LOOK_MS = 1_000;
 /** Why one came back from the identity provider without a login; told once. */
 const failure = new URLSearchParams(location.search).get("login") as keyof typeof text.login.failures | null;
 if (failure) history.replaceState(null, "", location.pathname + location.hash);
-
-export function Refusal({ children }: { children: ComponentChildren }) {
-  if (!children) return null;
-  return (
-    <p class="trouble" role="alert">
-      {children}
-    </p>
-  );
-}
 
 /** Sends a login; says why it was refused. */
 function useLogin(wrong: (refused: Refused) => string) {
@@ -62,7 +52,7 @@ function Password() {
   const { refusal, isBusy, send } = useLogin(() => text.login.wrong);
   return (
     <form onSubmit={(event) => send(event, { name: name.trim(), password })}>
-      <Refusal>{refusal}</Refusal>
+      {refusal && <Alert>{refusal}</Alert>}
       <InputField
         label={text.login.name}
         required
@@ -90,7 +80,7 @@ function Token() {
   const { refusal, isBusy, send } = useLogin((refused) => `${text.login.wrongToken} ${refused.detail}`);
   return (
     <form onSubmit={(event) => send(event, { token })}>
-      <Refusal>{refusal}</Refusal>
+      {refusal && <Alert>{refusal}</Alert>}
       <InputField label={text.login.token} type="password" required autofocus autocomplete="off" onValue={setToken} />
       <p class="hint">{text.login.tokenHint}</p>
       <Go isBusy={isBusy} />
@@ -114,7 +104,7 @@ function AtProvider({ onToken }: { onToken: () => void }) {
   };
   return (
     <>
-      <Refusal>{refusal}</Refusal>
+      {refusal && <Alert>{refusal}</Alert>}
       <p class="hint">{isAway ? text.login.away : text.login.providerHint}</p>
       <p class="actions end">
         <Languages />

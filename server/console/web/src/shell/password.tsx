@@ -3,8 +3,7 @@
 import { useState } from "preact/hooks";
 
 import { problemOf } from "../api";
-import { Refusal } from "./login";
-import { CloseButton, Dialog, Field, InputField, tell } from "../ui/parts";
+import { Alert, CloseButton, Dialog, Field, InputField, tell } from "../ui/parts";
 import { changePassword } from "../api/session";
 import { text } from "../text";
 
@@ -38,7 +37,7 @@ export function ChangePassword({ onClose }: { onClose: () => void }) {
   return (
     <Dialog title={text.password.change} onClose={onClose}>
       <form onSubmit={submit}>
-        <Refusal>{refusal}</Refusal>
+        {refusal && <Alert>{refusal}</Alert>}
         <Field label={text.password.current}>
           <input name="current" type="password" required autofocus autocomplete="current-password" />
         </Field>

@@ -213,6 +213,12 @@ export function InstanceLink({ of }: { of: string }) {
   );
 }
 
+export const BusinessId = ({ of }: { of: string }) => (
+  <span class="business-id" title={text.columns.businessId}>
+    {of}
+  </span>
+);
+
 const UNITS: [Intl.RelativeTimeFormatUnit, number][] = [
   ["day", 86_400_000],
   ["hour", 3_600_000],
@@ -291,6 +297,28 @@ export function Tile({ name, number, isMore, to, isBad }: { name: string; number
   );
 }
 
+export const PageHead = ({ title, children }: { title: string; children: ComponentChildren }) => (
+  <header class="head">
+    <h1>{title}</h1>
+    {children}
+  </header>
+);
+
+export const Section = ({ kind, title, children }: { kind: "panel" | "stack"; title: string; children: ComponentChildren }) => (
+  <section class={kind} aria-label={title}>
+    <h2>{title}</h2>
+    {children}
+  </section>
+);
+
+/** An entry of a description list. */
+export const Fact = ({ name, children }: { name: string; children: ComponentChildren }) => (
+  <div>
+    <dt>{name}</dt>
+    <dd>{children}</dd>
+  </div>
+);
+
 /** Links to the views of a page. */
 export function Tabs({ label, current, tabs }: { label: string; current: string; tabs: { id: string; name: string; to: string }[] }) {
   return (
@@ -318,6 +346,12 @@ export function Empty({ title, hint, command }: { title: string; hint?: string; 
   );
 }
 
+export const Alert = ({ children }: { children: ComponentChildren }) => (
+  <p class="trouble" role="alert">
+    {children}
+  </p>
+);
+
 export function Trouble({ problem }: { problem?: Problem }) {
   if (!problem) return null;
   if (problem.lacksHistory) {
@@ -328,11 +362,7 @@ export function Trouble({ problem }: { problem?: Problem }) {
       </div>
     );
   }
-  return (
-    <p class="trouble" role="alert">
-      {problem.message || problem.title}
-    </p>
-  );
+  return <Alert>{problem.message || problem.title}</Alert>;
 }
 
 /** Content, or why there is none. */
