@@ -1,6 +1,6 @@
 // The frame around all pages: notices, global dialogs, and the routing of URLs to pages.
 
-import { render } from "preact";
+import { type ComponentType, render } from "preact";
 import { useEffect } from "preact/hooks";
 
 import { address } from "./shell/address";
@@ -25,81 +25,61 @@ import { isTasksOnly } from "./shell/tasks-only";
 import { loadTexts, text } from "./text";
 
 /** Pages that few people need at first. */
-const Access = late(async () => (await import("./pages/access")).Access);
-const Audit = late(async () => (await import("./pages/audit")).Audit);
-const Backups = late(async () => (await import("./pages/backups")).Backups);
 const BatchPage = late(async () => (await import("./pages/batches")).BatchPage);
 const Batches = late(async () => (await import("./pages/batches")).Batches);
-const Cluster = late(async () => (await import("./pages/cluster")).Cluster);
-const ClusterVariables = late(async () => (await import("./pages/cluster-variables")).ClusterVariables);
 const CompareVersions = late(async () => (await import("./pages/versions")).CompareVersions);
 const DecisionPage = late(async () => (await import("./pages/decision")).DecisionPage);
 const Decisions = late(async () => (await import("./pages/decisions")).Decisions);
 const Instance = late(async () => (await import("./pages/instance")).Instance);
 const Instances = late(async () => (await import("./pages/instances")).Instances);
-const JobPolicies = late(async () => (await import("./pages/job-policies")).JobPolicies);
-const Jobs = late(async () => (await import("./pages/jobs")).Jobs);
-const Live = late(async () => (await import("./pages/live")).Live);
-const Messages = late(async () => (await import("./pages/messages")).Messages);
 const Process = late(async () => (await import("./pages/process")).Process);
-const Requests = late(async () => (await import("./pages/requests")).Requests);
 const SinkPage = late(async () => (await import("./pages/sinks")).SinkPage);
 const Sinks = late(async () => (await import("./pages/sinks")).Sinks);
 const Standby = late(async () => (await import("./pages/standby")).Standby);
 const StartForm = late(async () => (await import("./pages/start-forms")).StartForm);
 const StartForms = late(async () => (await import("./pages/start-forms")).StartForms);
-const Tasks = late(async () => (await import("./pages/tasks")).Tasks);
-const Tools = late(async () => (await import("./pages/tools")).Tools);
+
+/** The pages that have no key in their address. */
+const PLAIN_PAGES = new Map<string, ComponentType>([
+  ["overview", Overview],
+  ["incidents", Incidents],
+  ["jobs", late(async () => (await import("./pages/jobs")).Jobs)],
+  ["policies", late(async () => (await import("./pages/job-policies")).JobPolicies)],
+  ["tasks", late(async () => (await import("./pages/tasks")).Tasks)],
+  ["requests", late(async () => (await import("./pages/requests")).Requests)],
+  ["messages", late(async () => (await import("./pages/messages")).Messages)],
+  ["variables", late(async () => (await import("./pages/cluster-variables")).ClusterVariables)],
+  ["live", late(async () => (await import("./pages/live")).Live)],
+  ["audit", late(async () => (await import("./pages/audit")).Audit)],
+  ["cluster", late(async () => (await import("./pages/cluster")).Cluster)],
+  ["tools", late(async () => (await import("./pages/tools")).Tools)],
+  ["access", late(async () => (await import("./pages/access")).Access)],
+  ["backups", late(async () => (await import("./pages/backups")).Backups)],
+]);
 
 function Content() {
   const [page = home(), key, part] = address.value.path;
   if (isSignedInTab()) return <SignedIn />;
   if (session.value.isStandby) return <Standby />;
+  const Page = PLAIN_PAGES.get(page);
+  if (Page) return <Page />;
   switch (page) {
-    case "overview":
-      return <Overview />;
-    case "incidents":
-      return <Incidents />;
     case "instances":
       return key ? <Instance key={key} of={key} /> : <Instances />;
     case "processes":
       if (key && part === "compare") return <CompareVersions key={key} of={key} />;
       return key ? <Process key={key} of={key} /> : <Processes />;
-    case "jobs":
-      return <Jobs />;
-    case "policies":
-      return <JobPolicies />;
-    case "tasks":
-      return <Tasks />;
     case "start":
       return key ? <StartForm key={key} of={key} /> : <StartForms />;
-    case "requests":
-      return <Requests />;
     case "decisions": {
       // Links from earlier releases have the key in a parameter.
       const decision = key ?? address.value.query.decision;
       return decision ? <DecisionPage key={decision} of={decision} /> : <Decisions />;
     }
-    case "messages":
-      return <Messages />;
-    case "variables":
-      return <ClusterVariables />;
     case "batches":
       return key ? <BatchPage key={key} of={key} /> : <Batches />;
-    case "live":
-      return <Live />;
-    case "audit":
-      return <Audit />;
-    case "cluster":
-      return <Cluster />;
-    case "tools":
-      return <Tools />;
-    case "access":
-      return <Access />;
     case "sinks":
       return key ? <SinkPage key={key} of={key} /> : <Sinks />;
-    case "backups":
-      return <Backups />;
     default:
       return <Empty title={text.notFound} />;
   }
