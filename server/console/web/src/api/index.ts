@@ -34,6 +34,12 @@ export function problemOf(error: unknown): Problem {
   return new Problem(0, "", error instanceof Error ? error.message : String(error));
 }
 
+/** A handler for `catch` that returns `fallback` for the given statuses, and throws all other errors again. */
+export const ifStatus = <T>(statuses: number[], fallback: T) => (error: unknown): T => {
+  if (!statuses.includes(problemOf(error).status)) throw error;
+  return fallback;
+};
+
 /** JSON that is sent as a person wrote it, so that no digit of a long number is lost. */
 export class RawJson {
   constructor(readonly text: string) {}
@@ -113,6 +119,9 @@ export async function ask<T>(call: Call): Promise<T> {
 export const get = <P extends string>(path: P) => ask<ResponseOf<"get", P>>({ method: "GET", path });
 
 export const getText = (path: string) => askText({ method: "GET", path });
+
+/** The BPMN file of a process definition. */
+export const getXml = (definition: string) => getText(`process-definitions/${definition}/xml`);
 
 export async function postForm(path: string, form: FormData): Promise<string> {
   return (await checked(await send("POST", path, form))).text();

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 
-import { type Definition, type Filter, getText, search, searchAll } from "../api";
+import { type Definition, type Filter, getXml, searchAll } from "../api";
 import type { Body, DryRun } from "./operations";
 import { BatchDialog } from "./bulk";
 import { useData } from "../api/live";
@@ -10,9 +10,9 @@ import { type Choices, MappingFields, NO_CHOICES, labeler, migrationBody, nameIn
 import { type Model, isFlowNode, isReachable, readModel } from "../diagram/model";
 import { Choice, Loaded, Trouble } from "../ui/parts";
 import { Warnings } from "../instance/plan";
-import { ROWS_MAX, sortOf } from "../api/query";
+import { ROWS_MAX } from "../api/query";
 import { formatted, text } from "../text";
-import { versionOptions } from "../process/version-options";
+import { searchVersions, versionOptions } from "../process/version-options";
 
 export interface Instances {
   filter: Filter;
@@ -26,7 +26,7 @@ export interface Instances {
 /** The models by the key of their version. */
 async function loadModels(definitions: string[]): Promise<Map<string, Model>> {
   const models = new Map<string, Model>();
-  for (const key of definitions) models.set(key, readModel(await getText(`process-definitions/${key}/xml`)));
+  for (const key of definitions) models.set(key, readModel(await getXml(key)));
   return models;
 }
 
@@ -80,11 +80,7 @@ export function MigrateInstances({ filter, process, definitions, to, title, onSt
   const [targetKey, setTargetKey] = useState("");
   const [choices, setChoices] = useState(NO_CHOICES);
   const processes = useData(() => searchAll("process-definitions", { filter: { isLatestVersion: true } }, to ? 1 : ROWS_MAX), [], true);
-  const versions = useData(
-    () => search("process-definitions", { filter: { processDefinitionId: targetProcess }, sort: sortOf("-version"), limit: ROWS_MAX }),
-    [targetProcess],
-    true,
-  );
+  const versions = useData(() => searchVersions(targetProcess), [targetProcess], true);
   const offered = versions.value?.items.filter((it) => it.processDefinitionId === targetProcess) ?? [];
   const target = to ?? offered.find((it) => it.processDefinitionKey === targetKey);
   const key = target?.processDefinitionKey;

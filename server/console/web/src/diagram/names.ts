@@ -1,6 +1,6 @@
 // Adds process and element names to search results, which only have ids. The names are read from the BPMN files.
 
-import { getText } from "../api";
+import { getXml } from "../api";
 import { readModel } from "./model";
 
 /** The number of models whose names are cached, and that one list can use. Items of further models keep their ids. */
@@ -19,7 +19,7 @@ const cache = new Map<string, { loadedAt: number; names: Promise<Names> }>();
 
 async function load(definition: string): Promise<Names> {
   try {
-    const { elements } = readModel(await getText(`process-definitions/${definition}/xml`));
+    const { elements } = readModel(await getXml(definition));
     return new Map([...elements.values()].map(({ id, name }) => [id, name]));
   } catch {
     // The list is still useful with ids. Its next refresh tries again.

@@ -8,6 +8,7 @@ import { withNames } from "../diagram/names";
 import { Empty, InstanceLink, Loaded, Pill, Table, Typed, duration } from "../ui/parts";
 import { text } from "../text";
 import { differentValues, firstDifference } from "./difference";
+import { sortOf } from "../api/query";
 
 const STEPS_MAX = 1_000;
 const VALUES_MAX = 1_000;
@@ -15,9 +16,7 @@ const VALUES_MAX = 1_000;
 const SHARED = 8;
 
 const stepsOf = (key: string) =>
-  searchAll("element-instances", {
-    filter: { processInstanceKey: key }, sort: [{ field: "startDate", order: "ASC" }],
-  }, STEPS_MAX);
+  searchAll("element-instances", { filter: { processInstanceKey: key }, sort: sortOf("startDate") }, STEPS_MAX);
 
 const variablesOf = (key: string) =>
   searchAll("variables", { filter: { processInstanceKey: key, scopeKey: key } }, VALUES_MAX);
@@ -25,8 +24,7 @@ const variablesOf = (key: string) =>
 /** The newest one of the same version that has completed and of which steps are kept. */
 async function healthy(definition: string, besides: string): Promise<Instance | undefined> {
   const filter = { processDefinitionKey: definition, state: "COMPLETED", processInstanceKey: { $neq: besides } };
-  const sort = [{ field: "endDate", order: "DESC" as const }];
-  return (await search("process-instances", { filter, sort, limit: 1 })).items[0];
+  return (await search("process-instances", { filter, sort: sortOf("-endDate"), limit: 1 })).items[0];
 }
 
 async function load(instance: Instance, wanted: string) {

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 
-import { type Call, getText, search } from "../api";
+import { type Call, getXml } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
 import { MappingFields, NO_CHOICES, migrationBody, migrationOptions, nameIn } from "./mapping";
@@ -10,7 +10,7 @@ import { type Model, readModel } from "../diagram/model";
 import { Alert, Choice, Dialog, Loaded, Trouble } from "../ui/parts";
 import { Warnings, useInstancePlan } from "./plan";
 import { text } from "../text";
-import { versionOptions } from "../process/version-options";
+import { searchVersions, versionOptions } from "../process/version-options";
 import type { Change } from "./changes";
 import { SendActions } from "../ui/request";
 
@@ -44,17 +44,14 @@ function Plan({ instance, model, target, to, onClose }: Change & { target: strin
 }
 
 function Target(props: Change & { target: string }) {
-  const model = useData(async () => readModel(await getText(`process-definitions/${props.target}/xml`)), [props.target], true);
+  const model = useData(async () => readModel(await getXml(props.target)), [props.target], true);
   return <Loaded data={model}>{(to) => <Plan {...props} to={to} />}</Loaded>;
 }
 
 export function MigrateInstance(change: Change) {
   const { instance, onClose } = change;
   const [wanted, setWanted] = useState("");
-  const versions = useData(() => {
-    const filter = { processDefinitionId: instance.processDefinitionId };
-    return search("process-definitions", { filter, sort: [{ field: "version", order: "DESC" }], limit: 1_000 });
-  }, [instance.processDefinitionId], true);
+  const versions = useData(() => searchVersions(instance.processDefinitionId), [instance.processDefinitionId], true);
   return (
     <Dialog title={text.migrate.title} onClose={onClose}>
       <Loaded data={versions}>

@@ -4,13 +4,14 @@ import { useEffect, useState } from "preact/hooks";
 
 import type { Call } from "../api";
 import { JsonField, fault } from "../ui/json";
-import { type Model, type ModelElement, isFlowNode, isReachable } from "../diagram/model";
+import { type Model, isFlowNode, isReachable } from "../diagram/model";
 import { Alert, Choice, Field, Trouble } from "../ui/parts";
 import { Warnings, useInstancePlan } from "./plan";
 import { text } from "../text";
 import type { Draft } from "./draft";
 import { type Change, type Token, grouped, instructions, movesOf, tokensAt } from "./modification";
 import { SendActions } from "../ui/request";
+import { labeler } from "./mapping";
 
 interface Props {
   instance: string;
@@ -24,8 +25,7 @@ interface Props {
 function ElementChoice({ model, tokens, draft, onDraft }: Props) {
   const process = tokens.find(({ parent }) => parent === "-1")?.elementId;
   const nodes = [...model.elements.values()].filter((element) => isFlowNode(element) && element.process === process);
-  const byName = Map.groupBy(nodes, ({ name }) => name);
-  const label = ({ id, name }: ModelElement) => (byName.get(name)!.length > 1 ? `${name} (${id})` : name);
+  const label = labeler(nodes);
   return (
     <Field label={text.columns.step}>
       <select value={draft.selected} onChange={(event) => onDraft({ ...draft, selected: event.currentTarget.value })}>

@@ -3,9 +3,8 @@
 import { useMemo, useState } from "preact/hooks";
 
 import { address, href, refine } from "../shell/address";
-import { type Page,
-  type Call, type Incident, type Instance as InstanceItem, ask, get,
-  getText, search, searchAll,
+import {
+  type Call, type Incident, type Instance as InstanceItem, type Page, ask, get, getText, getXml, search, searchAll,
 } from "../api";
 import { EvaluationRows } from "../decision/evaluations";
 import type { NamedIncident } from "../incident/cause";
@@ -39,6 +38,7 @@ import { text } from "../text";
 import { RetryButton, retryCommand } from "./incidents";
 import { JobRows } from "./jobs";
 import { Variables } from "./variables";
+import { sortOf } from "../api/query";
 
 const ModifyPanel = late(async () => (await import("../instance/editors")).ModifyPanel);
 
@@ -64,10 +64,10 @@ async function loadDetails(key: string) {
   const [counts, flows, steps, incidents, past, jobs, callers, called, decisions] = await Promise.all([
     get(`process-instances/${key}/statistics/element-instances`),
     get(`process-instances/${key}/sequence-flows`),
-    searchAll("element-instances", { filter, sort: [{ field: "startDate", order: "ASC" }] }, STEPS_MAX),
+    searchAll("element-instances", { filter, sort: sortOf("startDate") }, STEPS_MAX),
     ask<Page<Incident>>(call),
     search("incidents", { filter, limit: INCIDENTS_MAX }),
-    search("jobs", { filter, sort: [{ field: "creationTime", order: "DESC" }] }),
+    search("jobs", { filter, sort: sortOf("-creationTime") }),
     get(`process-instances/${key}/call-hierarchy`),
     search("process-instances", { filter: { parentProcessInstanceKey: key } }),
     may("decision:read") ? search("decision-instances", { filter }) : { items: [] },
@@ -371,11 +371,7 @@ function Page({ found, xml }: { found: Found; xml: string }) {
 export function Instance({ of }: { of: string }) {
   const data = useData(useMemo(() => poller(of), [of]), [of]);
   const definition = data.value?.instance.processDefinitionKey;
-  const xml = useData(
-    () => (definition ? getText(`process-definitions/${definition}/xml`) : Promise.resolve("")),
-    [definition],
-    true,
-  );
+  const xml = useData(async () => (definition ? getXml(definition) : ""), [definition], true);
   if (data.problem?.status === 404 && !data.value) {
     return <Empty title={text.instance.gone} hint={text.instance.goneHint} />;
   }

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 
 import type { Api } from "../api/types";
 import { href } from "../shell/address";
-import { type Call, ask, get, problemOf } from "../api";
+import { type Call, ask, get, ifStatus } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
 import { Act, CopyAs, Empty, Loaded, May, PageHead, Table } from "../ui/parts";
@@ -189,14 +189,7 @@ function LimitRow({ limit: { name, settings, jobTypes = [], jobs } }: { limit: S
 }
 
 /** Null if the broker has no shared limits, or does not show them to this user. */
-async function loadLimits(): Promise<{ items: SharedLimit[] } | null> {
-  try {
-    return await get("job-limits");
-  } catch (error) {
-    if ([403, 404].includes(problemOf(error).status)) return null;
-    throw error;
-  }
-}
+const loadLimits = () => get("job-limits").catch(ifStatus([403, 404], null));
 
 function SharedLimits() {
   const words = text.sharedLimits;

@@ -85,8 +85,7 @@ interface Seen {
 
 /** Who worked on jobs of a type lately. */
 async function workers(type: string): Promise<Seen[]> {
-  const sort = [{ field: "lastUpdateTime", order: "DESC" as const }];
-  const { items } = await search("jobs", { filter: handledJobs(type), sort, limit: SEEN_JOBS_MAX });
+  const { items } = await search("jobs", { filter: handledJobs(type), sort: sortOf("-lastUpdateTime"), limit: SEEN_JOBS_MAX });
   return [...Map.groupBy(items, (job) => job.worker)].map(([worker, jobs]) => ({
     worker,
     latest: jobs[0]!.lastUpdateTime ?? jobs[0]!.creationTime,

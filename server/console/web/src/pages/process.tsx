@@ -4,7 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 
 import type { Api } from "../api/types";
 import { address, go, href, refine } from "../shell/address";
-import { type Call, type Definition, type ElementCount, ask, getText, search } from "../api";
+import { type Call, type Definition, type ElementCount, ask, getXml } from "../api";
 import { Diagram } from "../diagram/diagram";
 import { Findings, useFindings } from "../process/findings";
 import { late } from "../ui/late";
@@ -17,18 +17,12 @@ import { runningByVersion } from "../process/running";
 import { type Passed, type Span, durations, isSpan, mean, spanOptions } from "../report/spans";
 import { Start } from "../process/start";
 import { formatted, text } from "../text";
-import { versionOptions } from "../process/version-options";
+import { searchVersions, versionOptions } from "../process/version-options";
 
 const Report = late(async () => (await import("./report")).Report);
 
 const VIEWS = ["now", "often", "long"] as const;
 type View = (typeof VIEWS)[number];
-
-/** All versions of a process, the newest first. */
-export async function versions(id: string): Promise<Definition[]> {
-  const sort = [{ field: "version", order: "DESC" as const }];
-  return (await search("process-definitions", { filter: { processDefinitionId: id }, sort, limit: 1_000 })).items;
-}
 
 function Elements(props: {
   counts: ElementCount[];
@@ -84,7 +78,7 @@ function Version({ definition }: { definition: Definition }) {
   const path = `process-definitions/${key}/statistics/element-instances`;
   const counts = useData(() => ask<Api["ElementCounts"]>({ method: "POST", path, body: {} }), [key]);
   const passed = useData(() => durations(key, span), [key, span]);
-  const xml = useData(() => getText(`process-definitions/${key}/xml`), [key], true);
+  const xml = useData(() => getXml(key), [key], true);
   const model = useMemo(() => readModel(xml.value ?? ""), [xml.value]);
   const findings = useFindings(`process-definitions/${key}`);
   const isHeat = view === "often" || view === "long";
@@ -162,7 +156,7 @@ function Delete({ definition, onClose }: { definition: Definition; onClose: () =
 /** A process with only message, signal or timer start events cannot be started by a client. */
 function StartButton({ definition, onClick }: { definition: Definition; onClick: () => void }) {
   const { processDefinitionKey: key, processDefinitionId: id } = definition;
-  const model = useData(async () => readModel(await getText(`process-definitions/${key}/xml`)), [key], true).value;
+  const model = useData(async () => readModel(await getXml(key)), [key], true).value;
   return model && hasNoneStart(model, id) ? (
     <button type="button" class="main" onClick={onClick}>
       {text.processes.start}
@@ -172,7 +166,7 @@ function StartButton({ definition, onClick }: { definition: Definition; onClick:
 
 export function Process({ of }: { of: string }) {
   const [open, setOpen] = useState<"start" | "delete">();
-  const data = useData(() => versions(of), [of]);
+  const data = useData(async () => (await searchVersions(of)).items, [of]);
   const { version = "" } = address.value.query;
   const isReport = address.value.path[2] === "report";
   const tabs = [

@@ -2,7 +2,7 @@
 
 import type { Api } from "../api/types";
 import { type Query, address, go, href, refine } from "../shell/address";
-import { type Call, type Definition, type Page, ask, getText, problemOf, requireAllPartitions } from "../api";
+import { type Call, type Definition, type Page, ask, getXml, problemOf, requireAllPartitions } from "../api";
 import { loadClock } from "../api/clock";
 import { Diagram } from "../diagram/diagram";
 import { saveRows } from "../api/download";
@@ -57,7 +57,7 @@ async function exportReport(process: string, { previous, variable, ...figures }:
 
 function Heat({ figures, scope, definition }: { figures: Figures; scope: Query; definition: Definition }) {
   const key = definition.processDefinitionKey;
-  const xml = useData(() => getText(`process-definitions/${key}/xml`), [key], true).value;
+  const xml = useData(() => getXml(key), [key], true).value;
   const longest = figures.steps[0]?.totalDuration ?? 0;
   // Steps that pass at once would only clutter the diagram.
   const slow = figures.steps.filter(({ totalDuration }) => totalDuration > longest / 1_000);

@@ -12,6 +12,7 @@ import { Act, Dialog, InputField, Loaded, Table, copy } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 import { SendActions } from "../ui/request";
+import { sortOf } from "../api/query";
 
 const VARIABLES_MAX = 2_000;
 /** Earlier values that are listed. */
@@ -89,10 +90,8 @@ export function Variables(props: {
   const key = instance.processInstanceKey;
   const [filter, setFilter] = useState("");
   const [draft, setDraft] = useState<Draft>();
-  const data = useData(() => {
-    const sort = [{ field: "name", order: "ASC" as const }];
-    return searchAll("variables", { filter: { processInstanceKey: key }, sort }, VARIABLES_MAX);
-  }, [key]);
+  const asked = { filter: { processInstanceKey: key }, sort: sortOf("name") };
+  const data = useData(() => searchAll("variables", asked, VARIABLES_MAX), [key]);
   const scopes = new Map(steps.map((step) => [step.elementInstanceKey, step]));
   const isMeant = ({ name, value, scopeKey }: Variable) =>
     `${name} ${value}`.toLowerCase().includes(filter.toLowerCase()) &&

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 
 import { address, href, refine } from "../shell/address";
-import { type Definition, getText } from "../api";
+import { type Definition, getXml } from "../api";
 import { Diagram } from "../diagram/diagram";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
@@ -14,7 +14,7 @@ import { mayForAll } from "../api/session";
 import { type Durations, type Span, durations, isSpan, mean, spanOptions } from "../report/spans";
 import { formatted, locale, text } from "../text";
 import { type ElementChange, changesBetween } from "../process/versions";
-import { versions } from "./process";
+import { searchVersions } from "../process/version-options";
 
 const MigrateInstances = late(async () => (await import("../instance/editors")).MigrateInstances);
 
@@ -107,12 +107,9 @@ function Changes({ changes }: { changes: ElementChange[] }) {
 function Pair({ a, b }: { a: Definition; b: Definition }) {
   const { time = "" } = address.value.query;
   const span: Span = isSpan(time) ? time : "all";
-  const data = useData(() => load(a, b, span), [a.processDefinitionKey, b.processDefinitionKey, span]);
-  const files = useData(
-    () => Promise.all([a, b].map((one) => getText(`process-definitions/${one.processDefinitionKey}/xml`))),
-    [a.processDefinitionKey, b.processDefinitionKey],
-    true,
-  );
+  const keys = [a.processDefinitionKey, b.processDefinitionKey];
+  const data = useData(() => load(a, b, span), [...keys, span]);
+  const files = useData(() => Promise.all(keys.map((key) => getXml(key))), keys, true);
   const [before = "", after = ""] = files.value ?? [];
   const changes = files.value ? changesBetween(before, after) : [];
   const marks = (kinds: ElementChange["kind"][]) =>
@@ -156,7 +153,7 @@ function Pair({ a, b }: { a: Definition; b: Definition }) {
 
 export function CompareVersions({ of }: { of: string }) {
   const [isMigrating, setMigrating] = useState(false);
-  const data = useData(() => versions(of), [of]);
+  const data = useData(async () => (await searchVersions(of)).items, [of]);
   const { a = "", b = "" } = address.value.query;
   return (
     <Loaded data={data}>

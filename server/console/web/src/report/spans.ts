@@ -1,7 +1,7 @@
 // What happened to the elements of a process within a time: how often, how long, how often in vain.
 
 import type { Api } from "../api/types";
-import { type Call, ask } from "../api";
+import { ask } from "../api";
 import { now } from "../api/clock";
 import { text } from "../text";
 
@@ -16,13 +16,11 @@ export type Span = keyof typeof SPANS;
 export const isSpan = (name: string): name is Span => name in SPANS;
 export const spanOptions = () => (Object.keys(SPANS) as Span[]).map((name): [string, string] => [name, text.spans[name]]);
 
-function durationsCall(definition: string, span: Span): Call {
+export function durations(definition: string, span: Span): Promise<Durations> {
   const hours = SPANS[span];
   const since = hours ? new Date(now() - hours * HOUR_MS).toISOString() : undefined;
-  return { method: "POST", path: `process-definitions/${definition}/statistics/durations`, body: { since } };
+  return ask({ method: "POST", path: `process-definitions/${definition}/statistics/durations`, body: { since } });
 }
-
-export const durations = (definition: string, span: Span) => ask<Durations>(durationsCall(definition, span));
 
 /** The time that one took on average, ms; nothing where none has completed. */
 export function mean({ completed, totalDuration }: Omit<Passed, "elementId">): number | undefined {

@@ -5,7 +5,7 @@ import { useRef, useState } from "preact/hooks";
 
 import type { Api } from "../api/types";
 import { href } from "../shell/address";
-import { get, problemOf } from "../api";
+import { get, ifStatus } from "../api";
 import { localTime } from "../ui/list";
 import { refresh, useData } from "../api/live";
 import { CloseButton, Dialog, Field, Loaded, Typed, tell, tellFailure } from "../ui/parts";
@@ -92,12 +92,10 @@ async function assigneesOf(tasks: Task[], search: string): Promise<Assignees> {
   const kind = (task: Task) => JSON.stringify([task.processDefinitionKey, task.assignee, task.candidateGroups, task.candidateUsers, excludedUsers(task)]);
   const load = async (similar: Task[]): Promise<Assignees[]> => {
     for (const { userTaskKey } of similar.slice(0, SAMPLE_MAX)) {
-      try {
-        return [await get(`user-tasks/${userTaskKey}/assignees?${new URLSearchParams({ search })}`)];
-      } catch (error) {
-        // The task has ended, or the user may not reassign it.
-        if (![403, 404].includes(problemOf(error).status)) throw error;
-      }
+      const path = `user-tasks/${userTaskKey}/assignees?${new URLSearchParams({ search })}` as const;
+      // The task may have ended, or the user may not reassign it.
+      const assignees = await get(path).catch(ifStatus([403, 404], undefined));
+      if (assignees) return [assignees];
     }
     return [];
   };

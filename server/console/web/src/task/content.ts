@@ -1,7 +1,7 @@
 // Loads one task, its form and its variables.
 
 import type { Api } from "../api/types";
-import { type Variable, get, getText, problemOf, searchAll } from "../api";
+import { type Variable, get, getText, ifStatus, problemOf, searchAll } from "../api";
 import { type Assignment, type Submission, forDisplay, loadedOf, parseExactly } from "../form/data";
 import { loadLibrary } from "../form/library";
 import { type Content, layoutOf, usedNames } from "../form/schema";
@@ -36,12 +36,7 @@ export async function loadWithActions(key: string): Promise<{ task: Task } & Per
 
 /** The scopes of a task, innermost first, and the names of their variables. The engine has neither once the task has ended. */
 async function scopesOf({ userTaskKey }: Task): Promise<{ names?: string[] | null; scopeKeys?: string[] | null; mapped?: string[] | null }> {
-  try {
-    return await get(`/query/task-variables/${userTaskKey}`);
-  } catch (error) {
-    if (problemOf(error).status === 404) return {};
-    throw error;
-  }
+  return get(`/query/task-variables/${userTaskKey}`).catch(ifStatus([404], {}));
 }
 
 /** The first variables of a task, or those with the given names. An inner variable shadows an outer one with the same name. */
@@ -78,10 +73,7 @@ export async function loadContent(task: Task): Promise<Content> {
 
 /** The submission that is stored with a completed task, and its form unless that has been deleted. */
 export async function loadSubmission(task: Task): Promise<{ submission?: Submission; schema?: string }> {
-  const unlessMissing = (error: unknown) => {
-    if (problemOf(error).status !== 404) throw error;
-    return undefined;
-  };
+  const unlessMissing = ifStatus([404], undefined);
   const json = task.job ? undefined : await getText(`user-tasks/${task.userTaskKey}/submission`).catch(unlessMissing);
   if (!json) return {};
   const { fields, shown } = parseExactly(json) as Submission;

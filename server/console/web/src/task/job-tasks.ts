@@ -3,7 +3,7 @@
 // Their assignment, due date and form are in the job's headers. The search API cannot filter or sort by headers, so the
 // console loads these jobs and does that itself.
 
-import { type Filter, type Job, OPEN_JOB_STATES, USER_TASK_JOB, type UserTask, get, getText, searchAll } from "../api";
+import { type Filter, type Job, type UserTask, OPEN_JOB_STATES, USER_TASK_JOB, get, getXml, searchAll } from "../api";
 import { withNames } from "../diagram/names";
 import { sortOf } from "../api/query";
 import { may } from "../api/session";
@@ -86,6 +86,6 @@ export async function jobForm({ job, processDefinitionKey }: Task): Promise<stri
   const key = job?.formKey;
   if (key === undefined) return undefined;
   if (!key.startsWith(EMBEDDED_FORM)) return (await get(`forms/${key}`))?.schema;
-  const model = new DOMParser().parseFromString(await getText(`process-definitions/${processDefinitionKey}/xml`), "text/xml");
+  const model = new DOMParser().parseFromString(await getXml(processDefinitionKey), "text/xml");
   return [...model.getElementsByTagNameNS("*", "userTaskForm")].find(({ id }) => EMBEDDED_FORM + id === key)?.textContent;
 }
