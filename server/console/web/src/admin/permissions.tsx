@@ -11,8 +11,6 @@ import { pathOf } from "./entities";
 
 type Permission = Api["PermissionSummary"];
 
-type Role = Api["RolePermissions"];
-
 export async function loadRole(name: string) {
   const { roles, permissions } = await get("/roles");
   return { role: roles.find((role) => role.name === name), known: permissions };
@@ -44,7 +42,7 @@ function Grant({ role, known, onClose }: { role: string; known: Permission[]; on
   );
 }
 
-export function Permissions({ role, known }: { role: Role; known: Permission[] }) {
+export function Permissions({ role, known }: { role: Api["RolePermissions"]; known: Permission[] }) {
   const { access } = text;
   return (
     <section class="panel" aria-label={access.permissions}>

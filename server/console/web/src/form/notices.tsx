@@ -128,15 +128,11 @@ function UnplacedRow({ list, entry, index, stored, onEdit }: { list: Field; entr
 }
 
 export function Unplaced({ fields, input, scope, onEdit }: { fields: Field[]; input: Input; scope: Json; onEdit: () => void }) {
-  return (
-    <>
-      {fields.map((list) => {
-        const [entry, stored] = [input[list.name], valueAt(scope, list.path)];
-        return list.row && [
-          entry?.unplaced?.map((_, index) => <UnplacedRow key={index} list={list} entry={entry} index={index} stored={stored} onEdit={onEdit} />),
-          entry?.rows?.map((row, index) => <Unplaced key={index} fields={list.row!} input={row.input} scope={storedRow(stored, row)} onEdit={onEdit} />),
-        ];
-      })}
-    </>
-  );
+  return fields.map((list) => {
+    const [entry, stored] = [input[list.name], valueAt(scope, list.path)];
+    return list.row && [
+      entry?.unplaced?.map((_, index) => <UnplacedRow key={index} list={list} entry={entry} index={index} stored={stored} onEdit={onEdit} />),
+      entry?.rows?.map((row, index) => <Unplaced key={index} fields={list.row!} input={row.input} scope={storedRow(stored, row)} onEdit={onEdit} />),
+    ];
+  });
 }

@@ -1,7 +1,6 @@
 // Incidents with one cause stand together, although their messages differ in numbers, names and times.
 
-import { createdAt } from "../api";
-import type { Filter, Incident } from "../api";
+import { type Filter, type Incident, createdAt } from "../api";
 import type { Named } from "../diagram/names";
 
 const MESSAGE_LENGTH_MAX = 200;

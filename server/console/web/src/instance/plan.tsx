@@ -28,14 +28,10 @@ export function useInstancePlan(call?: Call): { plan?: InstancePlan; problem?: P
 /** The warnings of a plan. `name` returns the name of an element. */
 export function Warnings({ warnings, name }: { warnings: Warning[]; name: (id: string) => string }) {
   const sentences = new Map(Object.entries(text.plan.warnings));
-  return (
-    <>
-      {warnings.map(({ type = "", elementId = "", message, itemsCount }) => (
-        <p key={type + elementId} class={type === "INSTANCE_TERMINATED" ? "trouble" : "warning"} role="alert" title={message}>
-          {sentences.get(type)?.(name(elementId)) ?? message}
-          {itemsCount !== undefined && ` (${formatted(itemsCount)})`}
-        </p>
-      ))}
-    </>
-  );
+  return warnings.map(({ type = "", elementId = "", message, itemsCount }) => (
+    <p key={type + elementId} class={type === "INSTANCE_TERMINATED" ? "trouble" : "warning"} role="alert" title={message}>
+      {sentences.get(type)?.(name(elementId)) ?? message}
+      {itemsCount !== undefined && ` (${formatted(itemsCount)})`}
+    </p>
+  ));
 }

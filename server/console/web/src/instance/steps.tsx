@@ -2,9 +2,8 @@
 
 import { useState } from "preact/hooks";
 
-import { startOf } from "../api";
+import { type Step, startOf } from "../api";
 import { address, refine } from "../shell/address";
-import type { Step } from "../api";
 import { now as engineTime } from "../api/clock";
 import { InputField, Pill, Row, ShowMore, Switch, Table, millis } from "../ui/parts";
 import { named, text } from "../text";

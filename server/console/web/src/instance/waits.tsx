@@ -12,20 +12,14 @@ const SHOWN = 5;
 
 const date = (at: number) => <Time at={new Date(at).toISOString()} />;
 
-const task = (key: string, assignee: string) => (
+const task = (key: string, words: string) => (
   <>
-    {text.waits.task(assignee)} · <a href={href(["tasks", key], { view: "all" })}>{text.waits.openTask}</a>
+    {words} · <a href={href(["tasks", key], { view: "all" })}>{text.waits.openTask}</a>
   </>
 );
 
 function job({ jobType, jobKeyText, worker, recurringTime, state, waitsFor }: Wait & { type: "JOB" }) {
-  if (jobType === USER_TASK_JOB) {
-    return (
-      <>
-        {text.waits.jobTask} · <a href={href(["tasks", jobKeyText], { view: "all" })}>{text.waits.openTask}</a>
-      </>
-    );
-  }
+  if (jobType === USER_TASK_JOB) return task(jobKeyText, text.waits.jobTask);
   if (waitsFor) {
     return (
       <>
@@ -65,7 +59,7 @@ function reason(wait: Wait) {
         </>
       );
     case "USER_TASK":
-      return task(wait.userTaskKeyText, wait.assignee);
+      return task(wait.userTaskKeyText, waits.task(wait.assignee));
     case "CALLED_PROCESS_INSTANCE":
       return (
         <>

@@ -22,10 +22,8 @@ const DEFAULT_TENANT = "<default>";
 
 const memberKinds = (): Kind[] => (hasProvider() ? ["users", "mapping-rules"] : ["users"]);
 
-type UserSummary = Api["UserAccount"];
-
 const ASSIGNED = ["roles", "groups"] as const;
-type Listed = Entity & Partial<Pick<UserSummary, (typeof ASSIGNED)[number]>>;
+type Listed = Entity & Partial<Pick<Api["UserAccount"], (typeof ASSIGNED)[number]>>;
 
 /** Adds the groups of users, and their roles including the inherited ones. */
 async function withAssignments(users: Entity[]): Promise<Listed[]> {

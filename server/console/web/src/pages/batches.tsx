@@ -61,7 +61,7 @@ export function Batches() {
                   <Gauge batch={batch} />
                 </td>
                 <TimeCell at={batch.startDate} />
-                <td>{batch.startDate ? duration(batch.startDate, batch.endDate) : text.common.none}</td>
+                <td>{duration(batch.startDate, batch.endDate)}</td>
                 <td>{batch.actorId ?? text.common.none}</td>
               </Row>
             ))}

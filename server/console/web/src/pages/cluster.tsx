@@ -20,10 +20,6 @@ export function leaderless({ brokers, partitionsCount }: Topology): number[] {
 
 type ClusterState = Api["ClusterState"];
 
-type Health = Api["Health"];
-
-type HistoryUse = Api["HistoryUsage"];
-
 /** The version in the topology is that of the emulated Zeebe API, so the real one comes from the cluster state. */
 function Brokers({ topology, state }: { topology: Topology; state?: ClusterState }) {
   const { broker, address } = text.columns;
@@ -139,7 +135,7 @@ export function Moment({ name, ms = null }: { name: string; ms?: number | null }
   );
 }
 
-function Disk({ health, history }: { health?: Health; history?: HistoryUse | null }) {
+function Disk({ health, history }: { health?: Api["Health"]; history?: Api["HistoryUsage"] | null }) {
   const { cluster } = text;
   return (
     <dl class="facts">

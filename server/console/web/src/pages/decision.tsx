@@ -18,7 +18,6 @@ import { text } from "../text";
 import { type Decision, Evaluations } from "./decisions";
 
 type Outcome = Api["EvaluatedDecision"];
-
 type Evaluated = Api["DecisionResponse"];
 
 function DecisionInput({ input, value, onValue }: { input: Input; value: string; onValue: (value: string) => void }) {

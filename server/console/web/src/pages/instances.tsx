@@ -197,13 +197,9 @@ function LinkConditions({ query }: { query: Query }) {
 /** The conditions on variables, and an empty field for the next one. */
 function VariableFilters({ query }: { query: Query }) {
   const { variable, variableHint } = text.instances;
-  return (
-    <>
-      {VARIABLE_PARAMETERS.slice(0, VARIABLE_PARAMETERS.findLastIndex((name) => query[name]) + 2).map((name, at) => (
-        <Typed key={name} label={at > 0 ? `${variable} ${at + 1}` : variable} value={query[name] ?? ""} hint={variableHint} onValue={(value) => refine({ [name]: value })} />
-      ))}
-    </>
-  );
+  return VARIABLE_PARAMETERS.slice(0, VARIABLE_PARAMETERS.findLastIndex((name) => query[name]) + 2).map((name, at) => (
+    <Typed key={name} label={at > 0 ? `${variable} ${at + 1}` : variable} value={query[name] ?? ""} hint={variableHint} onValue={(value) => refine({ [name]: value })} />
+  ));
 }
 
 export function Instances() {

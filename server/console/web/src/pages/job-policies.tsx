@@ -17,10 +17,6 @@ type Setting = keyof typeof text.policies.names;
 
 type Settings = Partial<Record<Setting, string | number | null>> & { paused?: boolean };
 
-type Policy = Api["JobPolicy"];
-
-type SharedLimit = Api["JobLimit"];
-
 /** What differs between policies and shared limits. */
 interface Kind {
   route: string;
@@ -112,15 +108,11 @@ function SettingList({ kind, settings }: Stored) {
 }
 
 function Counts({ of }: { of: (number | null | undefined)[] }) {
-  return (
-    <>
-      {of.map((count, at) => (
-        <td key={at} class="numeric">
-          {count == null ? text.common.none : formatted(count)}
-        </td>
-      ))}
-    </>
-  );
+  return of.map((count, at) => (
+    <td key={at} class="numeric">
+      {count == null ? text.common.none : formatted(count)}
+    </td>
+  ));
 }
 
 function Actions(stored: Stored) {
@@ -142,7 +134,7 @@ function Actions(stored: Stored) {
   );
 }
 
-function PolicyRow({ policy: { type, settings, jobs } }: { policy: Policy }) {
+function PolicyRow({ policy: { type, settings, jobs } }: { policy: Api["JobPolicy"] }) {
   const stored = { kind: POLICY, name: type, settings };
   const { invalidKeys = 0, keyError, nullKeys = 0 } = jobs ?? {};
   return (
@@ -166,7 +158,7 @@ function PolicyRow({ policy: { type, settings, jobs } }: { policy: Policy }) {
   );
 }
 
-function LimitRow({ limit: { name, settings, jobTypes = [], jobs } }: { limit: SharedLimit }) {
+function LimitRow({ limit: { name, settings, jobTypes = [], jobs } }: { limit: Api["JobLimit"] }) {
   const stored = { kind: LIMIT, name, settings };
   return (
     <tr data-row>

@@ -9,8 +9,6 @@ import { loadSession } from "../api/session";
 import { text } from "../text";
 import { Moment } from "./cluster";
 
-type Status = Api["StandbyStatus"];
-
 async function load() {
   const status = await get("/standby");
   // The broker has the other pages now.
@@ -18,7 +16,7 @@ async function load() {
   return status;
 }
 
-function Verdict({ phase, problems, requiredBrokers }: Status) {
+function Verdict({ phase, problems, requiredBrokers }: Api["StandbyStatus"]) {
   const { standby } = text;
   if (phase === "initializing") return <p class="trouble">{standby.noBackup}</p>;
   if (phase !== "following") return <p>{standby.promoting}</p>;
@@ -45,8 +43,8 @@ export function Standby() {
                 </p>
               ))}
               <dl class="facts">
-                <Moment name={text.cluster.lastBackup} ms={latest?.backupMs ?? null} />
-                <Moment name={text.standby.recoveryPoint} ms={latest?.timeMs ?? null} />
+                <Moment name={text.cluster.lastBackup} ms={latest?.backupMs} />
+                <Moment name={text.standby.recoveryPoint} ms={latest?.timeMs} />
               </dl>
             </>
           );

@@ -15,24 +15,25 @@ const LOOK_MS = 1_000;
 const failure = new URLSearchParams(location.search).get("login") as keyof typeof text.login.failures | null;
 if (failure) history.replaceState(null, "", location.pathname + location.hash);
 
-/** Sends a login; says why it was refused. */
-function useLogin(wrong: (refused: Refused) => string) {
+/** Sends a request with credentials, and says why it was refused. */
+export function useCredentials(wrong: (refused: Refused) => string, onAccepted?: () => void) {
   const [refusal, setRefusal] = useState("");
   const [isBusy, setBusy] = useState(false);
-  const send = async (event: Event, login: Parameters<typeof logIn>[0]) => {
+  const send = async (event: Event, request: () => Promise<Refused | undefined>) => {
     event.preventDefault();
     setBusy(true);
     try {
-      const refused = await logIn(login);
+      const refused = await request();
       if (refused?.seconds) setRefusal(text.login.wait(refused.seconds));
       else setRefusal(refused ? wrong(refused) : "");
+      if (!refused) onAccepted?.();
     } catch (error) {
       setRefusal(problemOf(error).message);
     } finally {
       setBusy(false);
     }
   };
-  return { refusal, isBusy, send };
+  return { refusal, setRefusal, isBusy, send };
 }
 
 function Go({ isBusy }: { isBusy: boolean }) {
@@ -49,9 +50,9 @@ function Go({ isBusy }: { isBusy: boolean }) {
 function Password() {
   const [name, setName] = useState(lastName.value);
   const [password, setPassword] = useState("");
-  const { refusal, isBusy, send } = useLogin(() => text.login.wrong);
+  const { refusal, isBusy, send } = useCredentials(() => text.login.wrong);
   return (
-    <form onSubmit={(event) => send(event, { name: name.trim(), password })}>
+    <form onSubmit={(event) => send(event, () => logIn({ name: name.trim(), password }))}>
       {refusal && <Alert>{refusal}</Alert>}
       <InputField
         label={text.login.name}
@@ -77,9 +78,9 @@ function Password() {
 
 function Token() {
   const [token, setToken] = useState("");
-  const { refusal, isBusy, send } = useLogin((refused) => `${text.login.wrongToken} ${refused.detail}`);
+  const { refusal, isBusy, send } = useCredentials((refused) => `${text.login.wrongToken} ${refused.detail}`);
   return (
-    <form onSubmit={(event) => send(event, { token })}>
+    <form onSubmit={(event) => send(event, () => logIn({ token }))}>
       {refusal && <Alert>{refusal}</Alert>}
       <InputField label={text.login.token} type="password" required autofocus autocomplete="off" onValue={setToken} />
       <p class="hint">{text.login.tokenHint}</p>

@@ -1,38 +1,23 @@
 // The dialog in which users change their own password.
 
-import { useState } from "preact/hooks";
-
-import { problemOf } from "../api";
 import { Alert, CloseButton, Dialog, Field, InputField, tell } from "../ui/parts";
-import { changePassword } from "../api/session";
+import { type Refused, changePassword } from "../api/session";
 import { text } from "../text";
+import { useCredentials } from "./login";
 
 const PASSWORD_LENGTH_RECOMMENDED = 8;
 
 export function ChangePassword({ onClose }: { onClose: () => void }) {
-  const [refusal, setRefusal] = useState("");
-  const [isBusy, setBusy] = useState(false);
+  const explain = ({ status, detail }: Refused) => (status === 403 ? text.password.wrong : detail);
+  const { refusal, setRefusal, isBusy, send } = useCredentials(explain, () => {
+    onClose();
+    tell(text.password.changed);
+  });
   const submit = async (event: Event) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
-    if (form.get("next") !== form.get("repeated")) {
-      setRefusal(text.password.mismatch);
-      return;
-    }
-    setBusy(true);
-    try {
-      const refused = await changePassword(form.get("current") as string, form.get("next") as string);
-      if (refused?.seconds) setRefusal(text.login.wait(refused.seconds));
-      else if (refused) setRefusal(refused.status === 403 ? text.password.wrong : refused.detail);
-      else {
-        onClose();
-        tell(text.password.changed);
-      }
-    } catch (error) {
-      setRefusal(problemOf(error).message);
-    } finally {
-      setBusy(false);
-    }
+    if (form.get("next") !== form.get("repeated")) setRefusal(text.password.mismatch);
+    else await send(event, () => changePassword(form.get("current") as string, form.get("next") as string));
   };
   return (
     <Dialog title={text.password.change} onClose={onClose}>

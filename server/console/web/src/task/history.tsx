@@ -8,9 +8,7 @@ import { useData } from "../api/live";
 import { Loaded, Time } from "../ui/parts";
 import { named, text } from "../text";
 
-type TaskEvent = Api["TaskEvent"];
-
-function describe({ type, assignee, changedAttributes: changed }: TaskEvent): string {
+function describe({ type, assignee, changedAttributes: changed }: Api["TaskEvent"]): string {
   if (assignee) return text.tasks.isOf(assignee);
   const name = named(text.tasks.events, type);
   return changed?.length ? `${name}: ${changed.map((it) => named(text.tasks.attributes, it)).join(", ")}` : name;

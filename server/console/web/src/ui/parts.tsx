@@ -127,15 +127,11 @@ export function Act(props: {
 /** The other languages, each by its own name. */
 export function Languages() {
   const others = (Object.keys(LANGUAGES) as Language[]).filter((name) => name !== language());
-  return (
-    <>
-      {others.map((name) => (
-        <Act key={name} kind="quiet" lang={name} do={() => choose(name)}>
-          {LANGUAGES[name]}
-        </Act>
-      ))}
-    </>
-  );
+  return others.map((name) => (
+    <Act key={name} kind="quiet" lang={name} do={() => choose(name)}>
+      {LANGUAGES[name]}
+    </Act>
+  ));
 }
 
 /** What a page does or shows, as commands; a function where they change while one types. */
