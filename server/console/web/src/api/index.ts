@@ -47,6 +47,15 @@ export class RawJson {
 
 export type Json = RawJson | string | number | boolean | null | undefined | Json[] | { [name: string]: Json };
 
+/** The value of a JSON text, or undefined if the text is not valid. */
+export function tryParse(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
 export function toJson(value: Json): string {
   if (value instanceof RawJson) return value.text;
   if (Array.isArray(value)) return `[${value.map(toJson).join(",")}]`;
@@ -93,12 +102,8 @@ async function send(method: string, path: string, body?: BodyInit, type?: string
 async function checked(response: Response): Promise<Response> {
   if (response.ok) return response;
   const text = await response.text();
-  let body: Partial<Api["ProblemDetail"] & Api["Message"]> = {};
-  try {
-    body = JSON.parse(text) as typeof body;
-  } catch {
-    // The management API and proxies respond with plain text.
-  }
+  // The management API and proxies respond with plain text.
+  const body = (tryParse(text) ?? {}) as Partial<Api["ProblemDetail"] & Api["Message"]>;
   const detail = body.detail ?? body.message ?? text.slice(0, 500).trim();
   // The name of the engine's command means nothing to a user.
   const message = detail.replace(/^Command '\w+' rejected with code '\w+': /, "");

@@ -1,6 +1,6 @@
 // Turns the parameters of a page's URL into parts of a search request.
 
-import type { Filter, Search } from "./index";
+import { type Filter, type Search, tryParse } from "./index";
 
 /** The most rows that a list shows. Exports have no limit. */
 export const ROWS_MAX = 1_000;
@@ -47,14 +47,7 @@ export function spellings(text: string): string[] {
 export const containsAnywhere = (fields: string[], text: string): Filter[] =>
   fields.flatMap((field) => spellings(text).map((spelling) => ({ [field]: contains(spelling) })));
 
-function asJson(value: string): string {
-  try {
-    JSON.parse(value);
-    return value;
-  } catch {
-    return JSON.stringify(value);
-  }
-}
+const asJson = (value: string) => (tryParse(value) === undefined ? JSON.stringify(value) : value);
 
 const ORDERINGS: Record<string, string> = { "<": "$lt", "<=": "$lte", ">": "$gt", ">=": "$gte" };
 

@@ -2,7 +2,7 @@
 
 import type { FeelAnalyzer, InputVariable } from "@bpmn-io/feel-analyzer";
 
-import { type Json, RawJson } from "../api";
+import { type Json, RawJson, tryParse } from "../api";
 
 export interface Input {
   /** The variable's name, followed by the names of nested members. */
@@ -68,12 +68,9 @@ export function inputsOf(xml: string, decisionId: string, Analyzer: typeof FeelA
 /** The value that was typed into a field, or undefined if it is not valid there. */
 export function valueOf(typed: string, kind: Input["kind"]): Json {
   if (kind === "text") return typed;
-  try {
-    const value: unknown = JSON.parse(typed);
-    return kind === "any" || typeof value === kind ? new RawJson(typed.trim()) : undefined;
-  } catch {
-    return kind === "any" ? typed : undefined;
-  }
+  const value = tryParse(typed);
+  if (value === undefined) return kind === "any" ? typed : undefined;
+  return kind === "any" || typeof value === kind ? new RawJson(typed.trim()) : undefined;
 }
 
 /** The variables for an evaluation. `typed` has the contents of the fields by their dotted paths. Empty ones are omitted. */

@@ -1,7 +1,7 @@
 // Turns the URL of the instance list into a search filter. The process report links to this list.
 
 import type { Query } from "../shell/address";
-import type { Filter } from "../api";
+import { type Filter, tryParse } from "../api";
 import { between, contains, containsAnywhere, isInvalidDate, variableOf, withRanges } from "../api/query";
 
 /** The URL parameters with conditions on variables. */
@@ -26,12 +26,8 @@ const STATE_FILTERS: Record<string, Filter> = {
 export const selectsFinished = ({ state = "" }: Query) => ["COMPLETED", "TERMINATED", "FINISHED", "LATE"].includes(state);
 
 function listIn(json: string): string[] | undefined {
-  try {
-    const list: unknown = JSON.parse(json);
-    return Array.isArray(list) && list.every((it) => typeof it === "string") ? list : undefined;
-  } catch {
-    return undefined;
-  }
+  const list = tryParse(json);
+  return Array.isArray(list) && list.every((it) => typeof it === "string") ? list : undefined;
 }
 
 /** The kind of parameter that cannot be turned into a filter. Ignoring it would match too much. */

@@ -3,7 +3,7 @@
 // Their assignment, due date and form are in the job's headers. The search API cannot filter or sort by headers, so the
 // console loads these jobs and does that itself.
 
-import { type Filter, type Job, type UserTask, OPEN_JOB_STATES, USER_TASK_JOB, get, getXml, searchAll } from "../api";
+import { type Filter, type Job, type UserTask, OPEN_JOB_STATES, USER_TASK_JOB, get, getXml, searchAll, tryParse } from "../api";
 import { withNames } from "../diagram/names";
 import { sortOf } from "../api/query";
 import { may } from "../api/session";
@@ -27,12 +27,8 @@ export interface Task extends Omit<UserTask, Native>, Partial<Pick<UserTask, Nat
 export const OPEN_JOB_TASKS: Filter = { type: USER_TASK_JOB, state: { $in: OPEN_JOB_STATES } };
 
 function namesIn(header: string | undefined): string[] {
-  try {
-    const names: unknown = JSON.parse(header ?? "[]");
-    return Array.isArray(names) ? names.map(String) : [];
-  } catch {
-    return [];
-  }
+  const names = tryParse(header ?? "[]");
+  return Array.isArray(names) ? names.map(String) : [];
 }
 
 export const excludedUsers = (task: Task) => namesIn(task.customHeaders["io.tidemill:excludedUsers"]);
