@@ -8,7 +8,7 @@ import { BatchDialog } from "./bulk";
 import { useData } from "../api/live";
 import { type Choices, MappingFields, NO_CHOICES, labeler, migrationBody, nameIn } from "../instance/mapping";
 import { type Model, isFlowNode, isReachable, readModel } from "../diagram/model";
-import { Choice, Loaded, Trouble } from "../ui/parts";
+import { Alert, Choice, Loaded, Trouble } from "../ui/parts";
 import { Warnings } from "../instance/plan";
 import { ROWS_MAX } from "../api/query";
 import { formatted, text } from "../text";
@@ -65,9 +65,7 @@ function Checked({ dryRun, name }: { dryRun?: DryRun; name: (id: string) => stri
     <>
       <p class="hint">{text.plan.checked(dryRun.checkedItemsCount, dryRun.rejectedItemsCount)}</p>
       {dryRun.rejections.map(({ message, itemsCount }) => (
-        <p key={message} class="trouble" role="alert">
-          {message} ({formatted(itemsCount)})
-        </p>
+        <Alert key={message}>{message} ({formatted(itemsCount)})</Alert>
       ))}
       <Warnings warnings={dryRun.warnings} name={name} />
     </>

@@ -10,8 +10,6 @@ import type { EngineState, Wait } from "./engine-state";
 /** The number of reasons that are listed. An instance with many branches can have more. */
 const SHOWN = 5;
 
-const date = (at: number) => <Time at={new Date(at).toISOString()} />;
-
 const task = (key: string, words: string) => (
   <>
     {words} · <a href={href(["tasks", key], { view: "all" })}>{text.waits.openTask}</a>
@@ -34,7 +32,7 @@ function job({ jobType, jobKeyText, worker, recurringTime, state, waitsFor }: Wa
       {recurringTime && (
         <>
           {" "}
-          · {text.waits.retry} {date(recurringTime)}
+          · {text.waits.retry} <Time at={recurringTime} />
         </>
       )}
     </>
@@ -55,7 +53,7 @@ function reason(wait: Wait) {
     case "TIMER":
       return (
         <>
-          {waits.timer} {date(wait.dueDate)}
+          {waits.timer} <Time at={wait.dueDate} />
         </>
       );
     case "USER_TASK":

@@ -33,8 +33,6 @@ async function create(): Promise<void> {
   tell(text.backups.started);
 }
 
-const dateOf = (ms: number | null = null) => (ms === null ? null : new Date(ms).toISOString());
-
 function State({ of: state }: { of: Backup["state"] }) {
   const { states } = text.backups;
   if (typeof state === "string") return <span class={`pill ${{ complete: "completed", inProgress: "active", unfinished: "" }[state]}`}>{states[state]}</span>;
@@ -60,9 +58,9 @@ function Rows({ items }: { items: Backup[] }) {
             <td class="name">
               <State of={state} />
             </td>
-            <TimeCell at={dateOf(beganMs)} />
+            <TimeCell at={beganMs} />
             <td class="numeric">{bytes(size)}</td>
-            <TimeCell at={dateOf(logToMs)} />
+            <TimeCell at={logToMs} />
             <td class="actions end">
               <May do="system:change">
                 <Confirm

@@ -6,7 +6,9 @@ import type { Api } from "../api/types";
 import { type Topology, ask, get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { Act, Choice, CloseButton, CopyAs, Dialog, Fact, Loaded, PageHead, Table, Time, bytes, tell } from "../ui/parts";
+import {
+  Act, Choice, CloseButton, CopyAs, Dialog, Fact, Loaded, PageHead, Paragraphs, Table, Time, bytes, tell,
+} from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 
@@ -127,13 +129,11 @@ function Partitions({ state }: { state: ClusterState }) {
   );
 }
 
-export function Moment({ name, ms = null }: { name: string; ms?: number | null }) {
-  return (
-    <Fact name={name}>
-      <Time at={ms === null ? null : new Date(ms).toISOString()} />
-    </Fact>
-  );
-}
+export const Moment = ({ name, ms }: { name: string; ms?: number | null }) => (
+  <Fact name={name}>
+    <Time at={ms} />
+  </Fact>
+);
 
 function Disk({ health, history }: { health?: Api["Health"]; history?: Api["HistoryUsage"] | null }) {
   const { cluster } = text;
@@ -201,11 +201,7 @@ export function Cluster() {
         <Loaded data={more}>
           {({ state, health, history }) => (
             <>
-              {health.problems?.map(({ kind, message }) => (
-                <p key={kind} class="trouble">
-                  {message}
-                </p>
-              ))}
+              <Paragraphs kind="trouble" of={health.problems?.map(({ message }) => message)} />
               <Disk health={health} history={history} />
               <Partitions state={state} />
             </>

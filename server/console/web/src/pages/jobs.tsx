@@ -76,15 +76,8 @@ export function JobRows({ jobs, sort }: { jobs: (Job & Named)[]; sort?: string }
   );
 }
 
-interface Seen {
-  worker: string;
-  latest: string | null;
-  completed: number;
-  failed: number;
-}
-
 /** Who worked on jobs of a type lately. */
-async function workers(type: string): Promise<Seen[]> {
+async function workers(type: string) {
   const { items } = await search("jobs", { filter: handledJobs(type), sort: sortOf("-lastUpdateTime"), limit: SEEN_JOBS_MAX });
   return [...Map.groupBy(items, (job) => job.worker)].map(([worker, jobs]) => ({
     worker,

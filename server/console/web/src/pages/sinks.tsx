@@ -9,7 +9,7 @@ import { type Call, ask, get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
 import type { JsonObject } from "../api/merge-patch";
-import { Act, CopyAs, Empty, Loaded, May, Message, PageHead, Row, Table, bytes, millis, tell } from "../ui/parts";
+import { Act, CopyAs, Empty, Loaded, May, Message, PageHead, Paragraphs, Row, Table, bytes, millis, tell } from "../ui/parts";
 import { Confirm, Opener } from "../ui/request";
 import { may } from "../api/session";
 import { formatted, text } from "../text";
@@ -136,9 +136,7 @@ function DeadLetters({ sink, count }: { sink: string; count: number }) {
             <h2>{sinks.deadLetters}</h2>
             {total > 0 && <Act do={() => replay(sink)}>{sinks.replay}</Act>}
           </header>
-          {errors.map(({ broker, error }) => (
-            <p key={broker} class="trouble">{`${columns.broker} ${broker}: ${error}`}</p>
-          ))}
+          <Paragraphs kind="trouble" of={errors.map(({ broker, error }) => `${columns.broker} ${broker}: ${error}`)} />
           {items.length > 0 && (
             <Table head={[columns.partition, columns.type, columns.error]}>
               {items.map((it, at) => (

@@ -4,7 +4,7 @@ import type { Api } from "../api/types";
 import { get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
-import { CopyAs, Loaded, PageHead } from "../ui/parts";
+import { CopyAs, Loaded, PageHead, Paragraphs } from "../ui/parts";
 import { loadSession } from "../api/session";
 import { text } from "../text";
 import { Moment } from "./cluster";
@@ -37,11 +37,7 @@ export function Standby() {
           return (
             <>
               <Verdict {...status} />
-              {status.problems.map((problem) => (
-                <p key={problem} class="trouble">
-                  {problem}
-                </p>
-              ))}
+              <Paragraphs kind="trouble" of={status.problems} />
               <dl class="facts">
                 <Moment name={text.cluster.lastBackup} ms={latest?.backupMs} />
                 <Moment name={text.standby.recoveryPoint} ms={latest?.timeMs} />

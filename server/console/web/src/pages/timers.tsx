@@ -46,7 +46,7 @@ export function Timers() {
                   const isStart = timer.processInstanceKeyText === "-1";
                   return (
                     <Row key={keyText}>
-                      <TimeCell at={new Date(timer.dueDate).toISOString()} />
+                      <TimeCell at={timer.dueDate} />
                       <td>
                         {isStart ? <span class="hint">{text.messages.start}</span> : <InstanceLink of={timer.processInstanceKeyText} />}
                       </td>

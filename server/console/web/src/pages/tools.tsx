@@ -7,7 +7,7 @@ import { loadClock } from "../api/clock";
 import { parseExactly } from "../form/data";
 import { JsonField, fault, tidy } from "../ui/json";
 import { useData } from "../api/live";
-import { Act, Choice, CopyAs, Field, InputField, Loaded, May, Section, Time, Trouble, tell } from "../ui/parts";
+import { Act, Choice, CopyAs, Field, InputField, Loaded, May, Paragraphs, Section, Time, Trouble, tell } from "../ui/parts";
 import { RequestForm, TextField } from "../ui/request";
 import { may, mayForAll, session } from "../api/session";
 import { locale, text } from "../text";
@@ -41,7 +41,7 @@ function Clock() {
           {next && (
             <p class="actions">
               <span>
-                {tools.nextTimer(next.elementName)} <Time at={new Date(next.timer.dueDate).toISOString()} />
+                {tools.nextTimer(next.elementName)} <Time at={next.timer.dueDate} />
               </span>
               <Act needs="system:change" do={skipTo(next.timer.dueDate)}>
                 {tools.skip}
@@ -122,11 +122,7 @@ function Expression() {
       <Trouble problem={outcome.problem} />
       <div class="stack" role="status">
         {outcome.result !== undefined && <pre class="output">{outcome.result}</pre>}
-        {outcome.warnings?.map((warning) => (
-          <p key={warning} class="warning">
-            {warning}
-          </p>
-        ))}
+        <Paragraphs kind="warning" of={outcome.warnings} />
       </div>
     </>
   );

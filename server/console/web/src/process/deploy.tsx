@@ -6,7 +6,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { href } from "../shell/address";
 import { deploy } from "../api";
 import { tidemill } from "../api/command";
-import { Act, CloseButton, CopyAs, Dialog, tell } from "../ui/parts";
+import { Act, CloseButton, CopyAs, Dialog, Paragraphs, tell } from "../ui/parts";
 import { may } from "../api/session";
 import { text } from "../text";
 import { needsTopic } from "../api/topic";
@@ -36,11 +36,7 @@ function Warnings() {
   const close = () => (warnings.value = []);
   return (
     <Dialog title={text.processes.deployedWithWarnings} onClose={close}>
-      {warnings.value.map((warning, index) => (
-        <p key={index} class="warning">
-          {warning}
-        </p>
-      ))}
+      <Paragraphs kind="warning" of={warnings.value} />
       <p class="actions end">
         <CloseButton label={text.common.close} onClose={close} />
       </p>

@@ -7,16 +7,13 @@ import type { Coverage } from "../api";
 export const MEASURES = ["mean", "p50", "p95", "p99", "max"] as const;
 export type Measure = (typeof MEASURES)[number];
 /** Milliseconds. */
-export type Distribution = Record<Measure, number>;
+export type Distribution = Api["Distribution"];
 
 export type Tally = Api["ReportTally"];
 export type Outcome = Api["ReportOutcome"];
 export type Group = Api["ReportGroup"];
 
-export interface Period {
-  from: string | null;
-  to: string | null;
-}
+export type Period = Pick<Figures, "from" | "to">;
 
 export type Volume = Api["ReportVolume"];
 export type Figures = Api["ProcessReport"] & { page: Coverage };

@@ -236,7 +236,9 @@ export function ago(time: string | null): string {
   return format.format(passed > 0 ? Math.round(passed / length) : Math.trunc(passed / length), unit);
 }
 
-export function Time({ at }: { at?: string | null }) {
+/** `at` is an ISO date or epoch milliseconds. */
+export function Time(props: { at?: string | number | null }) {
+  const at = typeof props.at === "number" ? new Date(props.at).toISOString() : props.at;
   if (!at) return <>{text.common.none}</>;
   return (
     <time dateTime={at} title={new Date(at).toLocaleString(locale(), { dateStyle: "full", timeStyle: "long" })}>
@@ -348,6 +350,14 @@ export const Alert = ({ children }: { children: ComponentChildren }) => (
   </p>
 );
 
+export function Paragraphs({ kind, of = [] }: { kind: "trouble" | "warning"; of?: string[] }) {
+  return of.map((words, at) => (
+    <p key={at} class={kind}>
+      {words}
+    </p>
+  ));
+}
+
 export function Trouble({ problem }: { problem?: Problem }) {
   if (!problem) return null;
   if (problem.lacksHistory) {
@@ -449,7 +459,7 @@ export function Row({ children, isChosen }: { children: ComponentChildren; isCho
   );
 }
 
-export const TimeCell = ({ at }: { at?: string | null }) => (
+export const TimeCell = ({ at }: Parameters<typeof Time>[0]) => (
   <td>
     <Time at={at} />
   </td>
