@@ -107,9 +107,7 @@ fn change(
     request: &impl serde::Serialize,
 ) -> Result<(), CliError> {
     connection.post_command(&format!("/v2/batch-operations/{key}/{what}"), request)?;
-    match json::is_requested() {
-        true => json::print_either(json!({"batchOperationKey": key}), json!({})),
-        false => output::line(&format!("{done} batch operation {key}")),
-    }
+    let text = format!("{done} batch operation {key}");
+    output::text_or_either(&text, json!({"batchOperationKey": key}), json!({}));
     Ok(())
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use tidemill_grpc::proto::gateway::CancelProcessInstanceRequest;
 
 use super::connection::{Connection, block_on};
-use super::{CliError, bulk, json, output};
+use super::{CliError, bulk, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -49,9 +49,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             .await
             .map_err(|status| refused(status).for_key("process instance", key))
     })?;
-    match json::is_requested() {
-        true => json::print_either(json!({"processInstanceKey": key}), json!({})),
-        false => output::line(&format!("canceled process instance {key}")),
-    }
+    let text = format!("canceled process instance {key}");
+    output::text_or_either(&text, json!({"processInstanceKey": key}), json!({}));
     Ok(())
 }

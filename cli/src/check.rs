@@ -58,12 +58,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         findings.iter().for_each(|finding| output::line(&text_of(finding)));
     }
     match findings.len() {
-        0 if json::is_requested() => {}
-        0 => output::line(&format!("no findings in {} file(s)", paths.len())),
+        0 => output::text_only(&format!("no findings in {} file(s)", paths.len())),
         count if findings.iter().all(|finding| finding.rule.is_note()) => {
-            if !json::is_requested() {
-                output::line(&format!("{count} note(s) in {} file(s)", paths.len()));
-            }
+            output::text_only(&format!("{count} note(s) in {} file(s)", paths.len()));
         }
         count => return Err(CliError::Other(format!("{count} finding(s) in {} file(s)", paths.len()))),
     }

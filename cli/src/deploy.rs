@@ -57,10 +57,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let files = expand(&arguments.paths)?;
     let address = block_on(connection.grpc_address())?;
     let deployed = deploy_files(&address, connection.topic.as_deref(), &connection.login, &files)?;
-    match json::is_requested() {
-        true => json::print_either(with_rest_names(deployed.0.clone()), json::keyed(deployed.0)),
-        false => output::line(&deployed.to_string()),
-    }
+    let text = deployed.to_string();
+    output::text_or_either(&text, with_rest_names(deployed.0.clone()), json::keyed(deployed.0));
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use tonic::transport::Endpoint;
 
 use super::connection::{Connection, block_on};
 use super::login::Login;
-use super::{CliError, json, output};
+use super::{CliError, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -43,11 +43,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let report = run(&arguments.options)
         .or_else(|error| with_grpc_addresses(arguments).map_or(Err(error), |it| run(&it)));
     let report = report.map_err(CliError::other)?;
-    if json::is_requested() {
-        json::print(report.to_json());
-    } else {
-        output::line(report.to_text().trim_end());
-    }
+    output::text_or_json(report.to_text().trim_end(), report.to_json());
     match report.shortfall().or(report.unwritten).or(report.history_fault) {
         None => Ok(()),
         Some(problem) => Err(CliError::Other(problem)),

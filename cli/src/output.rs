@@ -33,6 +33,18 @@ pub fn text_or_json(text: &str, data: Value) {
     if json::is_requested() { json::print(data) } else { line(text) }
 }
 
+/// Like [`text_or_json`], for a result that has a different form with `--json`.
+pub fn text_or_either(text: &str, data: Value, legacy: Value) {
+    text_or_json(text, if json::is_legacy() { legacy } else { data });
+}
+
+/// Prints a line of text, unless JSON was requested.
+pub fn text_only(text: &str) {
+    if !json::is_requested() {
+        line(text);
+    }
+}
+
 /// Prints a line of text. With `--output json` it goes to standard error, because standard output carries only envelopes.
 pub fn line(text: &str) {
     if json::is_envelope() { note(text) } else { write_line(text) }

@@ -53,12 +53,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     })?;
     let is_unknown = answer.metadata().contains_key(UNKNOWN_NAME_METADATA);
     let key = answer.into_inner().key;
-    match json::is_requested() {
-        true => json::print_either(json!({"messageKey": key}), json::keyed(json!({"key": key}))),
-        false => {
-            output::line(&output::escaped(&format!("published message '{}' (key {key})", arguments.name)))
-        }
-    }
+    let text = format!("published message '{}' (key {key})", arguments.name);
+    let legacy = json::keyed(json!({"key": key}));
+    output::text_or_either(&output::escaped(&text), json!({"messageKey": key}), legacy);
     if is_unknown {
         output::note(&arguments.nobody_waits());
     }

@@ -9,7 +9,7 @@ use tidemill_grpc::proto::gateway::{ResolveIncidentRequest, UpdateJobRetriesRequ
 use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on};
-use super::json::{self, field, key_of};
+use super::json::{field, key_of};
 use super::{CliError, incidents, output, set_variables, variables};
 
 /// Command-line options.
@@ -72,14 +72,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::note(&format!("these steps succeeded and were not undone: {}", steps.join(", ")));
     }
     resolved?;
-    if json::is_requested() {
-        let Changes { scope_key, job_key, retries } = changes;
-        let data = json!({"incidentKey": key, "jobKey": job_key, "retries": retries, "scopeKey": scope_key});
-        json::print_either(data, json!({}));
-    } else {
-        steps.push(format!("resolved incident {key}"));
-        output::line(&steps.join("\n"));
-    }
+    steps.push(format!("resolved incident {key}"));
+    let Changes { scope_key, job_key, retries } = changes;
+    let data = json!({"incidentKey": key, "jobKey": job_key, "retries": retries, "scopeKey": scope_key});
+    output::text_or_either(&steps.join("\n"), data, json!({}));
     Ok(())
 }
 

@@ -127,9 +127,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         std::thread::sleep(Duration::from_secs(seconds.max(1)));
         let found = find(arguments, &filter)?;
         if found != last {
-            if !json::is_requested() {
-                output::line("");
-            }
+            output::text_only("");
             show(arguments, &found, &last.items);
             last = found;
         }

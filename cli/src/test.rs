@@ -137,8 +137,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         false => show(&outcomes, &runner),
     }
     match outcomes.iter().filter(|outcome| outcome.failure.is_some()).count() {
-        0 if json::is_requested() => {}
-        0 => output::line(&format!("\n{} case(s) passed", outcomes.len())),
+        0 => output::text_only(&format!("\n{} case(s) passed", outcomes.len())),
         count => return Err(CliError::Other(format!("{count} of {} case(s) failed", outcomes.len()))),
     }
     Ok(())

@@ -34,18 +34,12 @@ pub struct Arguments {
     connection: Connection,
 }
 
-fn print_progress(text: &str) {
-    if !json::is_requested() {
-        output::line(text);
-    }
-}
-
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { lost_zone, dry_run, skip_unsafe, connection, .. } = arguments;
     let request =
         FailoverRequest { lost_zone: lost_zone.clone(), dry_run: *dry_run, skip_unsafe: *skip_unsafe };
-    print_progress(&format!("checking that the zone '{lost_zone}' does not respond"));
+    output::text_only(&format!("checking that the zone '{lost_zone}' does not respond"));
     let mut plan: FailoverPlan = connection.post_body(ROUTE, &request)?;
     for warning in &plan.warnings {
         output::note(&format!("warning: {warning}"));
@@ -58,12 +52,12 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         super::print_moves(&plan.moves);
     }
     if *dry_run {
-        print_progress("this was a dry run; nothing was changed");
+        output::text_only("this was a dry run; nothing was changed");
     } else {
         let status =
             wait(arguments, &request).map_err(|error| error.context("the failover is incomplete"))?;
         plan.progress = FailoverProgress { partitions: plan.progress.partitions, ..status };
-        print_progress(&format!(
+        output::text_only(&format!(
             "the failover is complete; when the zone is back, run `tidemill cluster failback --zone {lost_zone}`"
         ));
     }
@@ -104,7 +98,7 @@ fn wait(
             return Err(CliError::Other(format!("{progress}; repeat the command to continue")));
         }
         if progress != printed {
-            print_progress(&progress);
+            output::text_only(&progress);
             printed = progress;
         }
         std::thread::sleep(POLL_INTERVAL);

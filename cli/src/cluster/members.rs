@@ -145,14 +145,12 @@ fn cancel_change(options: &Options) -> Result<(), CliError> {
         output::text_or_json(text, json!(response));
         return Ok(());
     }
-    if !json::is_requested() {
-        if !is_cancelled {
-            output::line("there is nothing more to cancel, but partitions are still moving");
-        }
-        if let Some(removed @ [_, ..]) = response.removed_partitions.as_deref() {
-            let label = if options.dry_run { "partitions to remove" } else { "partitions removed" };
-            output::line(&format!("{label}: {}", output::cell(&removed)));
-        }
+    if !is_cancelled {
+        output::text_only("there is nothing more to cancel, but partitions are still moving");
+    }
+    if let Some(removed @ [_, ..]) = response.removed_partitions.as_deref() {
+        let label = if options.dry_run { "partitions to remove" } else { "partitions removed" };
+        output::text_only(&format!("{label}: {}", output::cell(&removed)));
     }
     finish(response, options)
 }

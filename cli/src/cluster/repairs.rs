@@ -8,10 +8,7 @@ use crate::{CliError, json, output};
 
 pub(super) fn reset_clock(connection: &Connection) -> Result<(), CliError> {
     connection.post_command("/cluster/reset-clock", &json!({}))?;
-    match json::is_requested() {
-        true => json::print(json!({"reset": true})),
-        false => output::line("All partitions continue with the time of their brokers."),
-    }
+    output::text_or_json("All partitions continue with the time of their brokers.", json!({"reset": true}));
     Ok(())
 }
 
