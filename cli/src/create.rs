@@ -56,8 +56,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     };
     match block_on(create(arguments, request))? {
         Made::Created(created) => arguments.print(&created),
-        Made::Ended(created, variables) if json::is_requested() => {
-            let mut created = created;
+        Made::Ended(mut created, variables) if json::is_requested() => {
             created["variables"] = serde_json::from_str(&variables).unwrap_or(Value::Null);
             arguments.print(&created);
         }

@@ -69,8 +69,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         ("segments", report.segment_count.to_string()),
         ("torn bytes at the end", report.torn_bytes.to_string()),
     ];
-    let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), value]).collect();
-    output::table(&["PROPERTY", "VALUE"], &rows);
+    output::table_of!(rows, |(name, value)| "PROPERTY": name, "VALUE": value);
     for damage in &report.damaged {
         output::line(&format!("corruption: {damage}"));
     }

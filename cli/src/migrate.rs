@@ -46,10 +46,7 @@ impl Arguments {
         let mut mappings = BTreeMap::new();
         for (source, target) in &self.mappings {
             if mappings.insert(source, target).is_some_and(|other| other != target) {
-                return Err(CliError::Coded(
-                    Code::InvalidArgument,
-                    format!("--map maps '{source}' more than once"),
-                ));
+                return Err(CliError::invalid(format!("--map maps '{source}' more than once")));
             }
         }
         let mappings =
@@ -82,7 +79,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             "{failure}: the element '{id}' is active, but the target process has no element with that ID and type; map it \
              with --map {id}=TARGET"
         );
-        return Err(CliError::Coded(Code::InvalidArgument, message));
+        return Err(CliError::invalid(message));
     }
     plan::check(&plan).map_err(|error| error.context(&failure))?;
     if !arguments.dry_run {
@@ -112,8 +109,7 @@ fn target_key(arguments: &Arguments) -> Result<i64, CliError> {
     match (process.parse(), arguments.version) {
         (Ok(key), None) => return Ok(key),
         (Ok(_), Some(_)) => {
-            let message = "--version cannot be used if --to is a process definition key".to_owned();
-            return Err(CliError::Coded(Code::InvalidArgument, message));
+            return Err(CliError::invalid("--version cannot be used if --to is a process definition key"));
         }
         (Err(_), None) => filter["isLatestVersion"] = true.into(),
         (Err(_), Some(version)) => {

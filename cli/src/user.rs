@@ -212,13 +212,7 @@ fn list(target: &Target) -> Result<(), CliError> {
         json::print_either(json!(users), json!({ "users": users }));
         return Ok(());
     }
-    let row = |UserSummary { name, roles, groups, tenants, has_password }| {
-        let login = if has_password { "password" } else { "certificate, token" };
-        vec![name, roles.join(", "), groups.join(", "), tenants.join(", "), login.to_owned()]
-    };
-    output::table(
-        &["NAME", "ROLES", "GROUPS", "TENANTS", "LOGIN"],
-        &users.into_iter().map(row).collect::<Vec<_>>(),
-    );
+    output::table_of!(&users, |it| "NAME": it.name, "ROLES": it.roles.join(", "), "GROUPS": it.groups.join(", "),
+        "TENANTS": it.tenants.join(", "), "LOGIN": if it.has_password { "password" } else { "certificate, token" });
     Ok(())
 }

@@ -106,31 +106,20 @@ pub fn change_one(verb: &str, Arguments { node, options }: &Arguments) -> Result
 
 /// Runs `change`.
 pub fn change(arguments: &Change) -> Result<(), CliError> {
-    let Change {
-        add,
-        remove,
-        brokers,
-        partitions,
-        replication_factor,
-        min_replication_factor,
-        prefer_zones,
-        cancel,
-        options,
-    } = arguments;
-    if *cancel {
+    let options = &arguments.options;
+    if arguments.cancel {
         return cancel_change(options);
     }
+    let zones = |list: &str| list.split_terminator(',').map(|it| it.trim().to_owned()).collect();
     let request = ChangeRequest {
-        add: BrokerId::list(add),
-        remove: BrokerId::list(remove),
-        broker_count: *brokers,
-        replication_factor: *replication_factor,
-        min_replication_factor: *min_replication_factor,
-        partitions: *partitions,
+        add: BrokerId::list(&arguments.add),
+        remove: BrokerId::list(&arguments.remove),
+        broker_count: arguments.brokers,
+        replication_factor: arguments.replication_factor,
+        min_replication_factor: arguments.min_replication_factor,
+        partitions: arguments.partitions,
         topic: options.connection.topic.clone(),
-        preferred_zones: prefer_zones
-            .as_ref()
-            .map(|list| list.split_terminator(',').map(|it| it.trim().to_owned()).collect()),
+        preferred_zones: arguments.prefer_zones.as_deref().map(zones),
         dry_run: options.dry_run,
     };
     finish(options.connection.post_body("/cluster/change", &request)?, options)
