@@ -14,7 +14,7 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_model::timer::units::Seconds;
 use tonic::Code;
 
-use crate::connection::{Connection, HEADING};
+use crate::connection::Connection;
 use crate::login::Login;
 use crate::{CliError, json, output};
 

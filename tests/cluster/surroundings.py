@@ -123,12 +123,13 @@ def isolated_restore():
             same(restored["withData"], [1, 2, 3, 4, 5, 6])
             for topic in ("third", "fourth"):
                 copy.start()
-                copy.run("status", "--wait", 60)
+                settle(copy)
                 same([key for key in keys if not copy.is_active(key)], [])
                 keys += create(copy, 4)
                 copy.run("topic", "create", topic)
                 copy.fails("store", "backup", "create", 2)
                 copy.stop()
+            expect("ERROR" not in copy.log(), copy.log())
 
 
 @suite.check("a copy of a disk is refused while its original runs, and can be isolated")

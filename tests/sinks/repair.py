@@ -60,7 +60,7 @@ def bad_target():
 
 @suite.check("the removal of a broker warns of its dead letters, which can still be replayed")
 def removed_broker():
-    with tempfile.TemporaryDirectory() as folder, Cluster(partitions=1) as three:
+    with tempfile.TemporaryDirectory() as folder, Cluster(partitions=1, flags=["--sink-dir", folder]) as three:
         receiver, (first, _, last) = Receiver(folder), three.brokers
         receiver.respond = reject("bad")
         first.run("deploy", PROCESSES / "straight.bpmn")

@@ -297,8 +297,14 @@ impl Restore {
         }
         let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
         let overrides = metadata.overrides.clone();
-        identity.bootstrap =
-            Some(BootstrapRecord { lineage: Some(lineage), overrides, ..BootstrapRecord::default() });
+        // The catalog of a later term would replace the placement of an isolated copy, which is not in the log.
+        let catalog_term = if self.is_isolated { i64::MAX as u64 } else { 0 };
+        identity.bootstrap = Some(BootstrapRecord {
+            lineage: Some(lineage),
+            overrides,
+            catalog_term,
+            ..BootstrapRecord::default()
+        });
         if !metadata.changes.is_empty() {
             cluster_file::save(path, &placement(metadata)?).context(path.display())?;
         }
@@ -450,14 +456,15 @@ fn move_to_one_broker(metadata: &mut BackupMetadata, broker: BrokerId) -> Result
     let ends = metadata.topics.iter().map(|range| range.first_partition + range.partition_count);
     let (end, last_change) =
         (ends.fold(metadata.partition_count + 1, u32::max), placement(metadata)?.change());
-    // The row of partition 0 is the list of brokers.
-    let rows = (0..end).map(|partition| ClusterRow {
+    let row = |partition| ClusterRow {
         change: last_change + 1 + u64::from(partition),
         partition,
         brokers: vec![broker],
-        first_partition: if partition == 0 { end } else { 0 },
         ..ClusterRow::default()
-    });
+    };
+    let mut roster = ClusterRow { first_partition: end, ..row(0) };
+    roster.layout.factors.push((1, end - 1, 1));
+    let rows = std::iter::once(roster).chain((1..end).map(row));
     metadata.changes.extend(rows.map(|row| serde_json::to_value(row).expect("plain data")));
     Ok(())
 }

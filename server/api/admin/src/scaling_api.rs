@@ -7,7 +7,6 @@ use tidemill_rest::{Accepted, AdminRequest, HttpResponse, HttpResult};
 
 use super::ClusterRoutes;
 use super::members::Change;
-use super::routes::body;
 
 fn operation(name: &str, broker_id: BrokerId, partition_id: Option<PartitionId>) -> ScalingOperation {
     ScalingOperation { operation: name.to_owned(), broker_id, partition_id, priority: None }

@@ -135,7 +135,10 @@ impl Environment for Broker {
     }
 
     fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), ShardError> {
-        if placement.change() > 0 && !self.plan.directory.has_peers() {
+        if placement.change() > 0
+            && !self.plan.directory.has_peers()
+            && !self.plan.directory.identity().isolated
+        {
             tracing::error!(
                 "brokers were added, but this broker was started without a peer port; restart it"
             );

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-LVES5ZH6.js";import"./part-chunk-R74XQ2T7.js";import"./part-chunk-HABBT4GS.js";import"./part-chunk-UPZ72YQP.js";import"./part-chunk-ALFDJWWC.js";import"./part-chunk-G4TCPYC7.js";import"./part-chunk-ZJSF7MRY.js";export{b as Decisions,a as Evaluations};

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./part-chunk-SDOQ6DX4.js";import"./part-chunk-G4TCPYC7.js";import"./part-chunk-ZJSF7MRY.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

@@ -1,1 +1,0 @@
-import{b as a,c as b}from"./part-chunk-ITLRZXVB.js";import"./part-chunk-VDD2K4CJ.js";import"./part-chunk-UPZ72YQP.js";import"./part-chunk-ALFDJWWC.js";import"./part-chunk-RRWCI3Z2.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-G4TCPYC7.js";import"./part-chunk-ZJSF7MRY.js";export{a as JobRows,b as Jobs};

@@ -1,1 +1,0 @@
-import{a}from"./part-chunk-HVNG2MLV.js";import"./part-chunk-OAS6U44L.js";import"./part-chunk-SEMVF3RO.js";import"./part-chunk-LEPNIIPR.js";import"./part-chunk-VDD2K4CJ.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-ALFDJWWC.js";import"./part-chunk-G4TCPYC7.js";import"./part-chunk-ZJSF7MRY.js";export{a as StartEditor};
