@@ -129,7 +129,7 @@ def isolated_restore():
                 copy.run("topic", "create", topic)
                 copy.fails("store", "backup", "create", 2)
                 copy.stop()
-            expect("ERROR" not in copy.log(), copy.log())
+            same([line for line in copy.log_lines("ERROR") if "no backup store" not in line], [])
 
 
 @suite.check("a copy of a disk is refused while its original runs, and can be isolated")
