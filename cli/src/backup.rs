@@ -230,7 +230,7 @@ fn id_of_now() -> Result<BackupId, CliError> {
 /// The periods that one backup can restore, epoch ms.
 fn spans_of(backup: &Overview) -> Option<Vec<(i64, i64)>> {
     let mut spans = vec![(backup.began_ms?, backup.log_to_ms?)];
-    for (first_ms, last_ms) in &backup.clock_errors {
+    for (first_ms, last_ms) in &backup.unrestorable {
         let (before_ms, after_ms) = (first_ms.saturating_sub(1), last_ms.saturating_add(1));
         let split =
             |(from_ms, to_ms): (i64, i64)| [(from_ms, to_ms.min(before_ms)), (from_ms.max(after_ms), to_ms)];
@@ -275,7 +275,7 @@ fn show(backups: &[Overview]) {
              on them"
         ));
     }
-    if backups.iter().any(|backup| !backup.clock_errors.is_empty()) {
+    if backups.iter().any(|backup| !backup.unrestorable.is_empty()) {
         output::note(
             "some times cannot be restored, because a clock error has dated log entries in the future",
         );
@@ -505,7 +505,7 @@ mod tests {
             log_to_ms: Some(90),
             ..backup(1, "complete", "a")
         };
-        let backups = [Overview { clock_errors: vec![(30, 49)], ..from(10) }, from(9000)];
+        let backups = [Overview { unrestorable: vec![(30, 49)], ..from(10) }, from(9000)];
         assert_eq!(moments(&backups), [(10, 29), (50, 90)]);
     }
 

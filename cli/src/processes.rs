@@ -4,12 +4,11 @@ use std::collections::HashMap;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_api::Page;
 use tidemill_search::responses::{ProcessCount, VersionCount};
 
 use super::connection::Connection;
 use super::json::field;
-use super::{CliError, json, output};
+use super::{CliError, json, output, search};
 
 /// Maximum length of the list.
 const LISTED_MAX: usize = 10_000;
@@ -30,24 +29,23 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let filter = if arguments.all { json!({}) } else { json!({"isLatestVersion": true}) };
     let sort = json!([{"field": "processDefinitionId"}, {"field": "version", "order": "DESC"}]);
     let request = json!({"filter": filter, "sort": sort, "page": {"limit": LISTED_MAX}});
-    let mut definitions =
-        connection.post_body::<Page<Value>>("/v2/process-definitions/search", &request)?.items;
+    let mut definitions: Vec<Value> = search::all(connection, "/v2/process-definitions/search", &request)?;
     let request = json!({"page": {"limit": LISTED_MAX}});
-    let running: Page<ProcessCount> =
-        connection.post_body("/v2/process-definitions/statistics/process-instances", &request)?;
+    let running: Vec<ProcessCount> =
+        search::all(connection, "/v2/process-definitions/statistics/process-instances", &request)?;
     let mut versions = Vec::new();
-    for process in running.items.iter().filter(|_| arguments.all) {
+    for process in running.iter().filter(|_| arguments.all) {
         let filter =
             json!({"processDefinitionId": process.process_definition_id, "tenantId": process.tenant_id});
         let request = json!({"filter": filter, "page": {"limit": LISTED_MAX}});
         let path = "/v2/process-definitions/statistics/process-instances-by-version";
-        versions.extend(connection.post_body::<Page<VersionCount>>(path, &request)?.items);
+        versions.extend(search::all::<VersionCount>(connection, path, &request)?);
     }
     let of_versions = versions.iter().map(|it| {
         let counts = (it.active_instances_with_incident_count, it.active_instances_without_incident_count);
         ((&*it.process_definition_key, &*it.tenant_id), counts)
     });
-    let of_processes = running.items.iter().map(|it| {
+    let of_processes = running.iter().map(|it| {
         let counts = (it.active_instances_with_incident_count, it.active_instances_without_incident_count);
         ((&*it.process_definition_id, &*it.tenant_id), counts)
     });

@@ -160,8 +160,22 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
     Ok(found)
 }
 
+/// Requests one page that should have all results, and warns if it does not.
+pub fn all<T: serde::de::DeserializeOwned>(
+    connection: &Connection,
+    path: &str,
+    request: &Value,
+) -> Result<Vec<T>, CliError> {
+    let Page { items, page } = connection.post_body(path, request)?;
+    let is_cut = page.total_items > items.len() as u64;
+    let cut = is_cut.then(|| format!("only {} of {} results are used", items.len(), page.total_items));
+    let notes = limits(&Coverage { history: None, ..page.coverage }).chain(cut);
+    notes.for_each(|note| output::note(&format!("warning: {note}")));
+    Ok(items)
+}
+
 /// Returns a note for each reason why a page may be incomplete.
-fn limits(coverage: &Coverage) -> impl Iterator<Item = String> {
+fn limits(coverage: &Coverage) -> impl Iterator<Item = String> + use<> {
     let [missing, lagging] = [&coverage.missing_partitions, &coverage.incomplete_partitions]
         .map(|it| (!it.is_empty()).then(|| output::cell(it)));
     let history = coverage.history.unwrap_or_default();

@@ -174,7 +174,7 @@ def reasons(broker, *_):
 
 
 @suite.check("a change is refused if it would ignore a dry run, or a parameter with the wrong spelling or place")
-def ignored_parameters(broker, document, _):
+def ignored_parameters(broker, *_):
     broker.call("POST", "/topics?name=kept&cache=1&dryRun=false", {"name": "kept"})
     before = broker.get("/topics"), broker.get("/config")
     for method, path, body, advice in [
@@ -186,13 +186,23 @@ def ignored_parameters(broker, document, _):
         ("POST", "/topics?name=c", {"partitions": 3}, "use the query parameter 'partitions'"),
         ("POST", "/cluster/upgrade?dry_run", None, "has no dry run"),
         ("POST", "process-instances/cancellation?dryRun=true", {"filter": {"state": "ACTIVE"}}, "'planOnly'"),
-        ("POST", "process-instances/1/cancellation", {"dryRun": True}, "dryRun"),
+        ("PUT", "/config/history-days?dryrun=true&dry_run=false", {"value": 500}, "use the query parameter 'dry_run'"),
+        ("POST", "process-instances/cancellation?dryRun=true", {"filter": {"state": "ACTIVE"}, "planOnly": False}, "'planOnly'"),
+        ("DELETE", "/topics?name=kept", b"dry_run=true", "use the query parameter 'dry_run'"),
     ]:
         response = broker.request(method, path, body)
         expect(response.status == 400 and advice in response.text, f"{method} {path}: {response.status} {response.text}")
     same((broker.get("/topics"), broker.get("/config")), before)
-    deletions = [path for path, operations in document["paths"].items() if "delete" in operations]
-    same([path for path in deletions if broker.request("DELETE", re.sub(r"{\w+}", "1", path) + "?DryRun=1").status != 400], [])
+    accepted = []
+    for route in broker.get("/operations")["routes"]:
+        if route["isAudited"] and route["summary"] != "Not implemented" and not route["path"].startswith("/console"):
+            method, path = route["method"], re.sub(r"{\w+}", "1", route["path"])
+            # An upload is refused because of its media type.
+            for target, body in [(path + "?DryRun=1", None), (path, {"DryRun": 1})]:
+                response = broker.request(method, target, body)
+                if response.status != 415 and (response.status != 400 or "DryRun" not in response.text):
+                    accepted.append(f"{method} {target} {body}: {response.status} {response.text:.150}")
+    expect(not accepted, "\n".join(accepted))
 
 
 @suite.check("the document avoids the constructs that generators of clients reject")

@@ -108,6 +108,23 @@ def bootstrap():
         expect(first.is_active(key), "the instance is lost")
 
 
+@suite.check("the list of processes counts each version, and warns if a partition is missing")
+def process_counts():
+    with Cluster(partitions=1) as cluster:
+        first = cluster.brokers[0]
+        first.run("topic", "create", "single", "--partitions", 3, "--replication-factor", 1)
+        create(first, 3, topic="single")
+        first.deploy({name: text + " " for name, text in MODELS.items()}, topic="single")
+
+        def counts():
+            listed = first.json("processes", "--all", "--topic", "single")
+            return [(it["version"], it["runningInstances"]) for it in listed if it["processDefinitionId"] == "task"]
+
+        eventually(lambda: str(counts()), lambda: counts() == [(2, 0), (1, 3)])
+        cluster.brokers[2].stop()
+        contains(first.run("processes", "--topic", "single").stderr, "are missing")
+
+
 @suite.check("the backup of a changed cluster is restored to one isolated broker")
 def isolated_restore():
     with temporary_directory() as store, Cluster(partitions=3, flags=["--backup-store", store.as_uri()]) as cluster:

@@ -70,7 +70,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         created.len(),
         directory.display()
     );
-    output::result(json!({"created": created}), &text);
+    output::result_lines(json!({"created": created}), &Vec::from_iter(text.lines()));
     Ok(())
 }
 

@@ -63,9 +63,9 @@ pub struct Overview {
     pub sent_bytes: u64,
     /// The latest time that its archived log can restore, epoch ms; `None` without archived log.
     pub log_to_ms: Option<i64>,
-    /// The first and last times of the periods that cannot be restored because of a clock error, epoch ms.
+    /// The first and last times of the periods that cannot be restored because of a clock error or a deleted topic, epoch ms.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub clock_errors: Vec<(i64, i64)>,
+    pub unrestorable: Vec<(i64, i64)>,
     /// Whether the store was checked for all of its objects.
     #[serde(rename = "checked", default = "was_checked")]
     pub is_checked: bool,
@@ -116,7 +116,7 @@ impl Overview {
             bytes: 0,
             sent_bytes: 0,
             log_to_ms: None,
-            clock_errors: Vec::new(),
+            unrestorable: Vec::new(),
             is_checked: false,
         }
     }
@@ -132,7 +132,7 @@ impl Overview {
             id,
             state: State::Complete,
             log_to_ms: archive.reach(&complete, i64::MAX),
-            clock_errors: archive.misdated_periods(&complete),
+            unrestorable: archive.unrestorable_periods(&complete),
             is_checked: false,
             began_ms: Some(complete.began_ms),
             ended_ms: Some(complete.ended_ms),

@@ -64,8 +64,8 @@ fn times_after_a_reset_of_the_timestamps_are_exact() {
     assert_eq!(restore(&site, RestoreTarget::Latest), Ok(22));
     let backup = list(&site.store).unwrap().remove(0);
     assert_eq!(backup.log_to_ms, Some(22_500));
-    let is_excluded = |ms: i64| backup.clock_errors.iter().any(|(from, to)| (*from..=*to).contains(&ms));
-    assert!((7000..18_000).all(is_excluded) && !is_excluded(18_000), "{:?}", backup.clock_errors);
+    let is_excluded = |ms: i64| backup.unrestorable.iter().any(|(from, to)| (*from..=*to).contains(&ms));
+    assert!((7000..18_000).all(is_excluded) && !is_excluded(18_000), "{:?}", backup.unrestorable);
 }
 
 #[test]

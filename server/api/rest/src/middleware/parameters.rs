@@ -10,7 +10,7 @@ use tidemill_dispatch::error::excerpt;
 
 use crate::v2::is_api_path;
 
-const DRY_RUNS: [&str; 2] = ["dryrun", "planonly"];
+const DRY_RUN: &str = "dryrun";
 
 /// The place and the name of a parameter.
 type Parameter = (&'static str, String);
@@ -21,12 +21,21 @@ const BODY: &str = "field of the body";
 #[derive(Debug)]
 pub(crate) struct Parameters {
     declared: Vec<Parameter>,
-    /// The handlers of `/v2` check their own bodies.
+    /// The handlers of `/v2` that read a body refuse its unknown fields.
     checks_body: bool,
 }
 
 fn normalized(name: &str) -> String {
-    name.replace(['_', '-'], "").to_lowercase()
+    name.replace(['_', '-'], "").to_lowercase().replace("planonly", DRY_RUN)
+}
+
+fn is_on(value: &str) -> bool {
+    !matches!(value, "false" | "null")
+}
+
+/// The parameters of a query string or a form, and whether each is turned on.
+fn of_form(place: &'static str, text: &[u8]) -> Vec<(Parameter, bool)> {
+    form_urlencoded::parse(text).map(|(name, value)| ((place, name.into()), is_on(&value))).collect()
 }
 
 impl Parameters {
@@ -38,42 +47,38 @@ impl Parameters {
         let in_query = in_query.filter_map(|it| Some((QUERY, it["name"].as_str()?.to_owned())));
         let reference = entry["requestBody"]["content"][crate::openapi::JSON]["schema"]["$ref"].as_str();
         let fields = reference.and_then(|it| document.pointer(&it[1..])?["properties"].as_object());
-        let checks_body = !is_api_path(&operation.path);
+        let checks_body = !is_api_path(&operation.path) || entry["requestBody"].is_null();
         let in_body = fields.into_iter().flatten().map(|(name, _)| (BODY, name.clone()));
-        let in_body = in_body.filter(|(_, name)| checks_body || DRY_RUNS.contains(&&*normalized(name)));
+        let in_body = in_body.filter(|(_, name)| checks_body || normalized(name) == DRY_RUN);
         Some(Self { declared: in_query.chain(in_body).collect(), checks_body })
     }
 
     /// Describes the first parameter that would be ignored.
     pub(crate) fn violation(&self, query: Option<&str>, body: &[u8]) -> Option<String> {
-        if query.is_none() && !self.checks_body {
+        if query.is_none() && (!self.checks_body || body.is_empty()) {
             return None;
         }
-        let in_query = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
-        let mut given =
-            Vec::from_iter(in_query.map(|(name, value)| ((QUERY, name.into()), value == "false")));
-        let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(body).unwrap_or_default();
-        let fields =
-            fields.into_iter().map(|(name, value)| ((BODY, name), matches!(value.get(), "false" | "null")));
-        given.extend(fields.filter(|(parameter, _)| self.checks_body || self.declared.contains(parameter)));
-        let unused =
-            Vec::from_iter(self.declared.iter().filter(|it| given.iter().all(|(other, _)| other != *it)));
-        given.iter().filter(|(it, is_off)| !is_off && !self.declared.contains(it)).find_map(
-            |((place, name), _)| {
-                let (word, ignored) =
-                    (normalized(name), format!("'{}' is not a {place} of this request", excerpt(name)));
-                let is_dry_run = |word: &str| DRY_RUNS.contains(&word);
-                let is_meant = |(_, other): &Parameter| {
-                    normalized(other) == word || (is_dry_run(&word) && is_dry_run(&normalized(other)))
-                };
-                match unused.iter().find(|it| is_meant(it)) {
-                    Some((place, name)) => Some(format!("{ignored}; use the {place} '{name}'")),
-                    None if is_dry_run(&word) && !self.declared.iter().any(is_meant) => {
-                        Some(format!("{ignored}, which has no dry run"))
-                    }
-                    None => None,
-                }
-            },
-        )
+        let mut given = of_form(QUERY, query.unwrap_or_default().as_bytes());
+        let fields = match serde_json::from_slice::<BTreeMap<String, &RawValue>>(body) {
+            Ok(fields) => {
+                Vec::from_iter(fields.into_iter().map(|(name, value)| ((BODY, name), is_on(value.get()))))
+            }
+            // This is what `curl -d` sends.
+            Err(_) if self.checks_body => of_form(BODY, body),
+            Err(_) => Vec::new(),
+        };
+        given.extend(fields.into_iter().filter(|(it, _)| self.checks_body || self.declared.contains(it)));
+        given.retain(|(_, is_on)| *is_on);
+        let used =
+            Vec::from_iter(self.declared.iter().filter(|it| given.iter().any(|(other, _)| other == *it)));
+        given.iter().filter(|(it, _)| !self.declared.contains(it)).find_map(|((place, name), _)| {
+            let (word, ignored) =
+                (normalized(name), format!("'{}' is not a {place} of this request", excerpt(name)));
+            match self.declared.iter().find(|(_, other)| normalized(other) == word) {
+                Some(meant) if used.contains(&meant) => None,
+                Some((place, name)) => Some(format!("{ignored}; use the {place} '{name}'")),
+                None => (word == DRY_RUN).then(|| format!("{ignored}, which has no dry run")),
+            }
+        })
     }
 }

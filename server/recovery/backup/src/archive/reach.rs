@@ -165,16 +165,26 @@ impl Archive {
         Until::Time(resets.filter(|it| it.seen_ms <= time_ms).map(|it| it.index).max().unwrap_or(0), time_ms)
     }
 
-    /// The first and last times of the periods after a backup in which timestamps may not place the entries. The names
-    /// of the pieces show only roughly where a period starts.
-    pub(crate) fn misdated_periods(&self, backup: &Complete) -> Vec<(i64, i64)> {
+    /// The first and last times of the periods after a backup that cannot be restored: timestamps may not place their
+    /// entries, or a topic was deleted before its log was archived. The names of the pieces show only roughly where a
+    /// clock error starts.
+    pub(crate) fn unrestorable_periods(&self, backup: &Complete) -> Vec<(i64, i64)> {
         let period = |error: &ClockError| {
             let pieces = self.pieces(error.partition).iter();
             let times = pieces.flat_map(|piece| [(piece.first, piece.from_ms), (piece.last, piece.to_ms)]);
             let correct = times.filter(|(index, ms)| *index <= error.index && *ms <= error.seen_ms);
             (correct.map(|(_, ms)| ms).max().unwrap_or(0), error.end_ms(&self.clock_errors) - 1)
         };
-        self.clock_errors.iter().map(period).filter(|(_, to_ms)| *to_ms >= backup.began_ms).collect()
+        let deletions =
+            std::iter::successors(self.next_deletion_ms(backup.began_ms), |ms| self.next_deletion_ms(*ms));
+        let unarchived =
+            deletions.map(|ms| (self.reach(backup, ms - 1).unwrap_or(backup.began_ms) + 1, ms - 1));
+        let periods = self
+            .clock_errors
+            .iter()
+            .map(period)
+            .chain(unarchived.filter(|(from_ms, to_ms)| from_ms <= to_ms));
+        periods.filter(|(_, to_ms)| *to_ms >= backup.began_ms).collect()
     }
 
     /// The pieces that a restore from a backup may need.
