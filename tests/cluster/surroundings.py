@@ -117,7 +117,7 @@ def process_counts():
         first.deploy({name: text + " " for name, text in MODELS.items()}, topic="single")
 
         def counts():
-            listed = first.json("processes", "--all", "--topic", "single")
+            listed = map(json.loads, first.run("processes", "--all", "--topic", "single", "--json").stdout.splitlines())
             return [(it["version"], it["runningInstances"]) for it in listed if it["processDefinitionId"] == "task"]
 
         eventually(lambda: str(counts()), lambda: counts() == [(2, 0), (1, 3)])

@@ -48,6 +48,7 @@ CORRECTIONS: list[Correction] = [
     Correction("the OpenAPI document also has the management routes", "tests/broker/bad_rest.py",
                "if method in operations:", 'if method in operations and path.startswith("/v2/"):'),
     Correction("every error has a reason", "tests/broker/jobs.py", '("UNSPECIFIED", job', '("INVALID_STATE", job'),
+    Correction("one parser reads all bodies", "tests/sinks/basics.py", '([], "table")', '([], "object")'),
     Correction("job limits are new, and have names", "tests/broker/bad_rest.py",
                "global-task-listeners|job-policies|", "global-task-listeners|job-limits|job-policies|"),
     Correction("a body that is not used needs no parsing", "tests/broker/rest_connector.py",

@@ -112,7 +112,7 @@ def invalid():
     hook = {"type": "webhook", "url": "http://127.0.0.1:1/"}
     cases = [
         ({}, "type"),
-        ([], "table"),
+        ([], "object"),
         ({"type": "mail"}, "type must be one of"),
         ({"type": "file"}, "path"),
         ({"type": "file", "path": "a", "rotate": 1}, "rotate"),

@@ -1,7 +1,6 @@
 //! The HTTP endpoint.
 
 use crate::common::{Setup, World};
-use serde_json::json;
 use tidemill_record::compose_key;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

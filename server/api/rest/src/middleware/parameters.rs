@@ -21,7 +21,7 @@ const BODY: &str = "field of the body";
 #[derive(Debug)]
 pub(crate) struct Parameters {
     declared: Vec<Parameter>,
-    /// The handlers of `/v2` that read a body refuse its unknown fields.
+    /// Most handlers of `/v2` refuse unknown fields themselves, so their bodies are not parsed twice.
     checks_body: bool,
 }
 
@@ -45,9 +45,11 @@ impl Parameters {
         let entry = &document["paths"][&operation.path][operation.method.as_str().to_lowercase()];
         let in_query = entry["parameters"].as_array().into_iter().flatten().filter(|it| it["in"] == "query");
         let in_query = in_query.filter_map(|it| Some((QUERY, it["name"].as_str()?.to_owned())));
-        let reference = entry["requestBody"]["content"][crate::openapi::JSON]["schema"]["$ref"].as_str();
-        let fields = reference.and_then(|it| document.pointer(&it[1..])?["properties"].as_object());
-        let checks_body = !is_api_path(&operation.path) || entry["requestBody"].is_null();
+        let schema = &entry["requestBody"]["content"][crate::openapi::JSON]["schema"];
+        let schema = schema["$ref"].as_str().and_then(|it| document.pointer(&it[1..])).unwrap_or(schema);
+        let is_upload = schema.is_null() && !entry["requestBody"].is_null();
+        let is_strict = is_api_path(&operation.path) && schema["additionalProperties"] == false;
+        let (fields, checks_body) = (schema["properties"].as_object(), !is_upload && !is_strict);
         let in_body = fields.into_iter().flatten().map(|(name, _)| (BODY, name.clone()));
         let in_body = in_body.filter(|(_, name)| checks_body || normalized(name) == DRY_RUN);
         Some(Self { declared: in_query.chain(in_body).collect(), checks_body })
