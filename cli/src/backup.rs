@@ -277,11 +277,14 @@ fn show(backups: &[Overview]) {
     }
     if backups.iter().any(|backup| !backup.unrestorable.is_empty()) {
         output::note(
-            "some times cannot be restored, because a clock error has dated log entries in the future",
+            "some times cannot be restored, because a clock error has dated log entries in the future, or a topic \
+             was deleted before its log was archived",
         );
     }
     for (from_ms, to_ms) in moments(backups) {
-        let (from, to) = (time_text(from_ms.div_euclid(1000) * 1000 + 1000), time_text(to_ms / 1000 * 1000));
+        let rounded = (from_ms.div_euclid(1000) * 1000 + 1000, to_ms / 1000 * 1000);
+        let (from_ms, to_ms) = if rounded.0 <= rounded.1 { rounded } else { (from_ms, to_ms) };
+        let (from, to) = (time_text(from_ms), time_text(to_ms));
         output::note(&format!(
             "`tidemill backup restore --to TIME` can restore any point in time from {from} to {to}"
         ));

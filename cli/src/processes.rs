@@ -1,6 +1,6 @@
 //! `tidemill processes`: lists deployed processes with the number of their active instances.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -59,6 +59,14 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         (definition["runningInstances"], definition["runningInstancesWithIncident"]) =
             ((stopped + others).into(), stopped.into());
     }
+    let listed = HashSet::<_>::from_iter(
+        definitions.iter().filter_map(|it| it[field!(PROCESS_DEFINITIONS, "processDefinitionId")].as_str()),
+    );
+    for id in running.iter().map(|it| &*it.process_definition_id).filter(|id| !listed.contains(id)) {
+        output::note(&output::escaped(&format!(
+            "warning: the deleted process '{id}' still has active instances; see --all"
+        )));
+    }
     if json::is_legacy() {
         definitions.into_iter().for_each(json::print);
         return Ok(());
@@ -70,6 +78,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     output::table_of!(&definitions, |it| "KEY": it[field!(PROCESS_DEFINITIONS, "processDefinitionKey")],
         "PROCESS": it[field!(PROCESS_DEFINITIONS, "processDefinitionId")], "VERSION": it[field!(PROCESS_DEFINITIONS, "version")],
         "NAME": it[field!(PROCESS_DEFINITIONS, "name")], "ACTIVE": it["runningInstances"],
-        "WITH INCIDENT": it["runningInstancesWithIncident"]);
+        "WITH INCIDENT": it["runningInstancesWithIncident"], "STATE": it[field!(PROCESS_DEFINITIONS, "state")]);
     Ok(())
 }

@@ -121,7 +121,7 @@ def deletion():
 
         expect_state(standby, 5)
         expect_refusal(restore(site, site.broker(), *at(deleted_ms - 1), check=False), "a topic was deleted at")
-        windows = primary.json("backup", "list")["recoveryWindows"]
+        windows = primary.json("backup", "list")["moments"]
         listed = [any(it["fromMs"] <= ms <= it["toMs"] for it in windows) for ms in (deleted_ms - 1, deleted_ms + 1)]
         expect(listed == [False, True], f"{deleted_ms}: {windows}")
         for words, partition in [([first], 2), (at(before), 2), (["--to", "latest"], 5)]:

@@ -188,7 +188,11 @@ def ignored_parameters(broker, *_):
         ("POST", "process-instances/cancellation?dryRun=true", {"filter": {"state": "ACTIVE"}}, "'planOnly'"),
         ("PUT", "/config/history-days?dryrun=true&dry_run=false", {"value": 500}, "use the query parameter 'dry_run'"),
         ("POST", "process-instances/cancellation?dryRun=true", {"filter": {"state": "ACTIVE"}, "planOnly": False}, "'planOnly'"),
-        ("DELETE", "/topics?name=kept", b"dry_run=true", "use the query parameter 'dry_run'"),
+        *(("DELETE", "/topics?name=kept", text, "use the query parameter 'dry_run'")
+          for text in (b"dry_run=true", b"{dry_run:true}", b'--a\r\nContent-Disposition: form-data; name="dry_run"\r\n\r\ntrue')),
+        *(("POST", f"{path}?dryRun=true", {}, "has no dry run")
+          for path in ("process-instances", "messages/publication", "jobs/1/completion", "signals/broadcast")),
+        ("POST", "process-instances/1/migration?plan=true", {}, "'plan'"),
     ]:
         response = broker.request(method, path, body)
         expect(response.status == 400 and advice in response.text, f"{method} {path}: {response.status} {response.text}")

@@ -1,7 +1,7 @@
 //! Refuses a change whose parameter would be ignored because of its spelling or its place. A dry run that is ignored would
 //! make the change. Other unknown parameters are accepted, because released clients may send them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -26,22 +26,35 @@ pub(crate) struct Parameters {
 }
 
 fn normalized(name: &str) -> String {
-    name.replace(['_', '-'], "").to_lowercase().replace("planonly", DRY_RUN)
+    let word = name.replace(['_', '-'], "").to_lowercase();
+    if matches!(&*word, "plan" | "planonly") { DRY_RUN.to_owned() } else { word }
 }
 
 fn is_on(value: &str) -> bool {
     !matches!(value, "false" | "null")
 }
 
-/// The parameters of a query string or a form, and whether each is turned on.
-fn of_form(place: &'static str, text: &[u8]) -> Vec<(Parameter, bool)> {
-    form_urlencoded::parse(text).map(|(name, value)| ((place, name.into()), is_on(&value))).collect()
+/// Takes each word of a form or of invalid JSON for a field, and the next word for its value.
+fn words_of(body: &[u8]) -> Vec<(Parameter, bool)> {
+    let text = String::from_utf8_lossy(body);
+    let words =
+        text.split(|it: char| !it.is_alphanumeric() && it != '_' && it != '-').filter(|it| !it.is_empty());
+    let fields = words.clone().zip(words.skip(1).chain([""])).filter(|(_, value)| is_on(value));
+    BTreeSet::from_iter(fields.map(|(name, _)| name))
+        .into_iter()
+        .map(|name| ((BODY, name.to_owned()), true))
+        .collect()
 }
 
 impl Parameters {
     /// Reads them from the OpenAPI document. Returns `None` if the route changes nothing.
     pub(crate) fn of(document: &Value, operation: &Operation) -> Option<Self> {
-        operation.audit.as_ref()?;
+        // Routine changes, such as the completion of a job, are not audited.
+        let is_routine =
+            operation.requirement.permission().is_some_and(|it| it.is_routine() && !it.is_read());
+        if operation.audit.is_none() && (!is_routine || operation.is_dry_run || operation.method.is_safe()) {
+            return None;
+        }
         let entry = &document["paths"][&operation.path][operation.method.as_str().to_lowercase()];
         let in_query = entry["parameters"].as_array().into_iter().flatten().filter(|it| it["in"] == "query");
         let in_query = in_query.filter_map(|it| Some((QUERY, it["name"].as_str()?.to_owned())));
@@ -60,13 +73,13 @@ impl Parameters {
         if query.is_none() && (!self.checks_body || body.is_empty()) {
             return None;
         }
-        let mut given = of_form(QUERY, query.unwrap_or_default().as_bytes());
+        let in_query = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+        let mut given = Vec::from_iter(in_query.map(|(name, value)| ((QUERY, name.into()), is_on(&value))));
         let fields = match serde_json::from_slice::<BTreeMap<String, &RawValue>>(body) {
             Ok(fields) => {
                 Vec::from_iter(fields.into_iter().map(|(name, value)| ((BODY, name), is_on(value.get()))))
             }
-            // This is what `curl -d` sends.
-            Err(_) if self.checks_body => of_form(BODY, body),
+            Err(_) if self.checks_body => words_of(body),
             Err(_) => Vec::new(),
         };
         given.extend(fields.into_iter().filter(|(it, _)| self.checks_body || self.declared.contains(it)));
