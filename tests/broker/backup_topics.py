@@ -104,7 +104,7 @@ def deletion():
         primary.run("sinks", "pause", "backup-log")
         for name in ("old", "brief"):
             primary.run("topic", "delete", name, "--yes", "--force")
-        deleted_ms = next(event["timestamp"] for event in topic_events(primary) if event["intent"] == "DELETED")
+        deleted_ms, *_, last_ms = (event["timestamp"] for event in topic_events(primary) if event["intent"] == "DELETED")
         eventually("the deletion", lambda: len(list((primary.data_dir / "partitions").iterdir())) == 1)
         primary.run("sinks", "resume", "backup-log")
         primary.kill()
@@ -122,7 +122,7 @@ def deletion():
         expect_state(standby, 5)
         expect_refusal(restore(site, site.broker(), *at(deleted_ms - 1), check=False), "a topic was deleted at")
         windows = primary.json("backup", "list")["moments"]
-        listed = [any(it["fromMs"] <= ms <= it["toMs"] for it in windows) for ms in (deleted_ms - 1, deleted_ms + 1)]
+        listed = [any(it["fromMs"] <= ms <= it["toMs"] for it in windows) for ms in (deleted_ms - 1, last_ms)]
         expect(listed == [False, True], f"{deleted_ms}: {windows}")
         for words, partition in [([first], 2), (at(before), 2), (["--to", "latest"], 5)]:
             with restored(site, *words, partitions=1) as broker:
