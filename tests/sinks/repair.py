@@ -58,22 +58,53 @@ def bad_target():
         same((len(names(receiver.read())), names(it["record"] for it in dead_letters(broker, "hook"))), (152, ["bad"]))
 
 
-@suite.check("the removal of a broker warns of its dead letters, which can still be replayed")
+@suite.check("the removal of a broker completes when it has handed over its dead letters")
 def removed_broker():
     with tempfile.TemporaryDirectory() as folder, Cluster(partitions=1, flags=["--sink-dir", folder]) as three:
-        receiver, (first, _, last) = Receiver(folder), three.brokers
+        receiver, (first, second, last) = Receiver(folder), three.brokers
         receiver.respond = reject("bad")
         first.run("deploy", PROCESSES / "straight.bpmn")
-        add(first, "hook", receiver.settings() | VARIABLES)
+        add(first, "hook", receiver.settings() | VARIABLES | {"check-target": False})
         three.transfer(1, last)
-        create(last, bad=1, good=1)
+        # More than a batch, by number and by size.
+        bad = {f"bad{number}": number for number in range(250)}
+        create(last, **bad, good=1)
+        last.call("POST", "process-instances", {"processDefinitionId": "straight", "variables": {"badlarge": "x" * 2_000_000}})
         wait_until_exported(last, "hook", 1)
-        for flags in (["--dry-run"], []):
-            contains(first.run("cluster", "change", "--remove", 2, "--replication-factor", 2, *flags).stderr, "broker 2 has 1 dead letter")
-        same([it["broker"] for it in first.json("sinks", "dead-letters", "hook")["items"]], [2])
+
+        def stored():
+            return {it["broker"]: it["count"] for it in first.get("/sinks")["deadLetters"]}
+
+        def is_blocked():
+            moves = [broker.get("/cluster")["moves"] for broker in three.brokers]
+            return all([move["lacks"] for move in it] == ["the dead letters of broker 2"] for it in moves)
+
+        first.run("cluster", "change", "--remove", 2, "--replication-factor", 2, "--dry-run")
+        same(stored(), {2: 251})
+        # The receivers cannot create their files yet.
+        obstacles = [broker.data_dir / "sinks/dead-letters/hook" for broker in (first, second)]
+        for path in obstacles:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch()
+        first.call("PATCH", "/actuator/cluster", {"brokers": {"remove": [2]}, "partitions": {"replicationFactor": 2}})
+        eventually("a blocked move", is_blocked)
+        same(first.get("/actuator/cluster")["pendingChange"]["status"], "IN_PROGRESS")
+        last.kill()
+        last.start()
+        eventually("a blocked move after a restart", is_blocked)
+        for path in obstacles:
+            path.unlink()
+        second.run("cluster", "change", "--remove", 2)
+        last.kill()
+        same(stored(), {0: 251})
+
+        # The next broker receives them from the first one.
+        second.run("cluster", "change", "--remove", 0, "--replication-factor", 1)
+        first.kill()
+        eventually("the loss of both is noticed", lambda: all(second.log_lines(f"is unreachable broker={it}") for it in (0, 2)))
         receiver.respond = reject("nothing")
-        first.run("sinks", "replay", "hook")
-        same(set(names(receiver.read())), {"bad", "good"})
+        same(second.json("sinks", "replay", "hook")["delivered"], 251)
+        same(set(names(receiver.read())), {*bad, "badlarge", "good"})
         receiver.kill()
 
 

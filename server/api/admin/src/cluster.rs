@@ -47,7 +47,7 @@ pub(super) fn respond<T>(result: Result<T, String>) -> HttpResult<T> {
 pub struct ClusterRoutes {
     view: Arc<ClusterView>,
     shards: Mutex<Vec<ShardControl>>,
-    /// For warnings about dead letters.
+    /// The removal of a broker waits for its dead letters.
     pub(super) sinks: Option<Arc<Exporters>>,
 }
 

@@ -48,7 +48,7 @@ fn when_reachable<T>(mut plan: impl FnMut() -> Result<T, ChangeError>) -> Result
 }
 
 impl ClusterRoutes {
-    /// The remaining moves as far as this broker knows, and what blocks each: a missing leader or target broker.
+    /// The remaining moves as far as this broker knows, and what blocks each: a leader, a target broker or dead letters.
     pub(super) fn moves_left(&self, placement: &ReplicaPlacement) -> Vec<ReplicaMove> {
         let view = self.view();
         let led = view.live_leaders();
@@ -62,7 +62,18 @@ impl ClusterRoutes {
             };
             ReplicaMove { partition, from, to, lacks }
         });
-        moves.collect()
+        let mut moves = Vec::from_iter(moves);
+        // A broker must not be stopped before it has handed over its dead letters.
+        for letters in self.sinks.iter().flat_map(|sinks| sinks.letters_outside(placement.brokers())) {
+            let (partition, broker) = (letters.partition, letters.broker);
+            if moves.iter().all(|it| it.partition != partition) {
+                let to = placement.wanted(partition, view.map().factor(partition).max(1));
+                let (from, lacks) =
+                    ([&to[..], &[broker]].concat(), format!("the dead letters of broker {broker}"));
+                moves.push(ReplicaMove { partition, from, to, lacks: Some(lacks) });
+            }
+        }
+        moves
     }
 
     /// The added partitions that are not active yet, with their stages.
@@ -99,22 +110,12 @@ impl ClusterRoutes {
                 replicas: after.initial_members(partition, added.replication_factor),
             })
         });
-        let mut warnings = self.view().change_warnings(before, after);
-        let is_removal = before.brokers().iter().any(|broker| !after.brokers().contains(broker));
-        let letters = self.sinks.iter().filter(|_| is_removal).flat_map(|sinks| sinks.list().dead_letters);
-        warnings.extend(letters.filter(|it| !after.brokers().contains(&it.broker)).map(|it| {
-            format!(
-                "broker {} has {} dead letter(s) of partition {}, which do not move; run `tidemill sinks replay {}` before \
-                 you stop the broker",
-                it.broker, it.count, it.partition, it.sink
-            )
-        }));
         ClusterChange {
             brokers: after.brokers().to_vec(),
             change: after.change(),
             moves: self.moves_left(after),
             new_partitions: new_partitions.collect(),
-            warnings,
+            warnings: self.view().change_warnings(before, after),
             dry_run,
             ..ClusterChange::default()
         }

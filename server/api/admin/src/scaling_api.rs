@@ -1,5 +1,6 @@
 //! `GET` and `PATCH /actuator/cluster`: Camunda's scaling API, mapped onto [`ChangeRequest`].
 
+use tidemill_api::cluster::ReplicaMove;
 use tidemill_api::scaling::*;
 use tidemill_cluster::{ChangeRequest, ReplicaPlacement, Topic};
 use tidemill_core::ids::{BrokerId, PartitionId};
@@ -79,7 +80,7 @@ impl ClusterRoutes {
     /// The remaining moves, as operations on single replicas.
     fn operations(&self, placement: &ReplicaPlacement) -> Vec<ScalingOperation> {
         let mut operations = Vec::new();
-        for (partition, to, from) in placement.moves_left(self.view().map().factors()) {
+        for ReplicaMove { partition, to, from, .. } in self.moves_left(placement) {
             for (priority, broker) in (1..).zip(to.iter().rev()) {
                 let name =
                     if from.contains(broker) { "PARTITION_RECONFIGURE_PRIORITY" } else { "PARTITION_JOIN" };

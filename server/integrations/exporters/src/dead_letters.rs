@@ -10,6 +10,7 @@
 pub mod cleaner;
 pub mod counts;
 pub mod erasures;
+pub mod handover;
 mod redaction;
 
 use std::fs::{self, File};
@@ -32,6 +33,9 @@ use crate::rejections::Streak;
 
 /// The name of a file while it is rewritten. No sink can have this name.
 const TEMPORARY: &str = "rewrite.tmp";
+/// The number of lines in a batch, and the size at which it ends earlier.
+const BATCH_LINES: usize = 100;
+const BATCH_BYTES: u64 = 1 << 20;
 
 /// A line of a file.
 #[derive(Serialize, Deserialize)]
@@ -67,8 +71,8 @@ impl DeadLetterStore {
         Self { directory, appends: Arc::default(), cleaner, counts: Counts::default() }
     }
 
-    /// The file is created with its first record. A replay only moves records between files, so it passes no streak and
-    /// is exempt from the size limit.
+    /// The file is created with its first record. A replay or a handover only moves records between files, so it passes
+    /// no streak and is exempt from the size limit.
     pub fn writer(&self, sink: &str, partition: PartitionId, streak: Option<Streak>) -> DeadLetters {
         let path = self.directory.join(sink).join(format!("{partition}.jsonl"));
         DeadLetters {
@@ -164,6 +168,19 @@ impl DeadLetterFile {
         let mut file = File::open(&self.path)?;
         file.seek(SeekFrom::Start(self.offset.unwrap_or(0)))?;
         Ok(BufReader::new(file).split(b'\n'))
+    }
+
+    /// The next lines that are not blank, and the bytes to [advance](Self::advance) by, which are 0 at the end.
+    pub fn next_batch(&self) -> io::Result<(Vec<Vec<u8>>, u64)> {
+        let (mut lines, mut batch, mut bytes) = (self.lines()?, Vec::new(), 0);
+        while batch.len() < BATCH_LINES
+            && bytes < BATCH_BYTES
+            && let Some(line) = lines.next().transpose()?
+        {
+            bytes += line.len() as u64 + 1;
+            batch.extend((!line.is_empty()).then_some(line));
+        }
+        Ok((batch, bytes))
     }
 
     /// Whether the file still has the text of lines that have been replayed.

@@ -23,8 +23,8 @@ use tidemill_sinks::{Failure, OnLag, Setup, SinkState, SinkStatus, Sinks, Unknow
 use crate::ExporterError::{self, NotFound, Refused, Thread, Unavailable};
 use crate::access::Access;
 use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
-use crate::dead_letters::DeadLetterStore;
 use crate::dead_letters::counts::{Gauges, LetterCount};
+use crate::dead_letters::{DeadLetterStore, handover};
 use crate::definition::{BUILT_IN_NAMES, Definition, Unusable, check_name, merge};
 use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
@@ -195,7 +195,7 @@ impl Exporters {
         Ok(exporters)
     }
 
-    /// Starts the task that applies erasures and masks to the dead letters, and updates their metric.
+    /// Starts the task that applies erasures and masks to the dead letters, hands them over, and updates their metric.
     fn start_cleaning(self: &Arc<Self>) -> std::io::Result<()> {
         let mut last_error = None;
         Task::start_for("dead-letters", self, move |exporters| {
@@ -205,12 +205,18 @@ impl Exporters {
             let broker = &*exporters.broker;
             exporters.update_gauges();
             let start_ns = broker.clock.monotonic_ns();
-            let error = broker.dead_letters.cleaner.step(broker).err();
+            let cleaned = broker.dead_letters.cleaner.step(broker);
+            let work = Duration::from_nanos(broker.clock.monotonic_ns() - start_ns);
+            let error = match cleaned {
+                Err(error) => Some(format!("cannot apply deletions and masks to the dead letters: {error}")),
+                Ok(()) => {
+                    handover::step(broker).err().map(|it| format!("cannot hand over the dead letters: {it}"))
+                }
+            };
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                tracing::error!("cannot apply deletions and masks to the dead letters: {error}; retrying");
+                tracing::error!("{error}; retrying");
             }
             last_error = error;
-            let work = Duration::from_nanos(broker.clock.monotonic_ns() - start_ns);
             Next::After((work * CLEANING_PAUSE_FACTOR).clamp(SYNC_INTERVAL, CLEANING_PAUSE_MAX))
         })
     }
@@ -544,6 +550,28 @@ impl Exporters {
 
     pub(crate) fn own_letter_counts(&self) -> Vec<LetterCount> {
         self.broker.dead_letters.counts(self.broker.view.broker_id())
+    }
+
+    /// The dead letters that brokers other than `members` have yet to hand over.
+    pub fn letters_outside(&self, members: &[BrokerId]) -> Vec<LetterCount> {
+        let mut counts = self.broker.peers.letters_outside(members);
+        if !members.contains(&self.broker.view.broker_id()) && self.check_not_isolated().is_ok() {
+            counts.extend(self.own_letter_counts());
+        }
+        counts
+    }
+
+    /// Stores the dead letters that a removed broker hands over.
+    pub(crate) fn store_letters(
+        &self,
+        name: &str,
+        partition: PartitionId,
+        lines: &[u8],
+    ) -> Result<(), String> {
+        check_name(name)?;
+        let writer = self.broker.dead_letters.writer(name, partition, None);
+        let mut lines = lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        lines.try_for_each(|line| writer.add_line(line)).map_err(|failure| failure.0)
     }
 
     pub(crate) fn own_dead_letters(&self, name: &str) -> Result<LetterListing, String> {

@@ -45,8 +45,14 @@ enum Request {
         sink: String,
         is_first: bool,
     },
-    /// Release 0.4 refuses these two.
+    /// Release 0.4 refuses these three.
     LetterCounts,
+    /// Lines of a removed broker's dead-letter file.
+    HandOver {
+        sink: String,
+        partition: PartitionId,
+        base64: String,
+    },
     Erasures {
         partition: PartitionId,
         after: u64,
@@ -76,6 +82,7 @@ enum Response {
     DeadLetters(Result<LetterListing, String>),
     Replayed(ReplayStep),
     LetterCounts(Vec<LetterCount>),
+    HandedOver(Result<(), String>),
     Erasures(Scan),
 }
 
@@ -216,6 +223,36 @@ impl Peers {
         (statuses, counts.into_values().flatten().collect())
     }
 
+    /// The dead letters of the reachable peers that were members, and are not among `members`.
+    pub fn letters_outside(&self, members: &[BrokerId]) -> Vec<LetterCount> {
+        let mut removed = self.reachable();
+        removed.retain(|broker| !members.contains(broker) && self.view.map().placement().has_had(*broker));
+        let responses =
+            self.call_each(removed.into_iter().map(|it| (it, &Request::LetterCounts)), STATUS_TIMEOUT);
+        let read =
+            |response| if let Ok(Response::LetterCounts(counts)) = response { counts } else { Vec::new() };
+        responses.into_iter().flat_map(|(_, response)| read(response)).collect()
+    }
+
+    /// Stores dead letters on a member, preferably on a replica of their partition.
+    pub fn hand_over(&self, sink: &str, partition: PartitionId, lines: &[Vec<u8>]) -> Result<(), Failure> {
+        let (map, mut receivers) = (self.view.map(), self.reachable());
+        receivers.retain(|broker| map.placement().brokers().contains(broker));
+        receivers.sort_by_key(|broker| (!map.hosted_by(*broker).contains(&partition), *broker));
+        let base64 = STANDARD.encode(lines.join(&b'\n'));
+        let request = Request::HandOver { sink: sink.to_owned(), partition, base64 };
+        let mut reason = "no member is reachable".to_owned();
+        for broker in receivers {
+            reason = match self.call_each([(broker, &request)].into_iter(), REQUEST_TIMEOUT).pop() {
+                Some((_, Ok(Response::HandedOver(Ok(()))))) => return Ok(()),
+                Some((_, Ok(Response::HandedOver(Err(error))))) => format!("broker {broker}: {error}"),
+                Some((_, Err(error))) => format!("broker {broker}: {error}"),
+                _ => format!("the response of broker {broker} is invalid"),
+            };
+        }
+        Err(Failure(reason))
+    }
+
     /// The erasures after an entry, from each other replica of the partition that responds.
     pub fn erasures(&self, partition: PartitionId, after: u64) -> Vec<Scan> {
         let (members, request) = (self.view.map().members(partition), Request::Erasures { partition, after });
@@ -225,7 +262,7 @@ impl Peers {
         responses.filter_map(|(_, response)| read(response)).collect()
     }
 
-    /// Sends a request to every member and every reachable former one, which keeps its dead letters.
+    /// Sends a request to every member and every reachable former one, which may still have dead letters.
     /// One that is unreachable or responds in another way has an error.
     fn collect<T>(
         &self,
@@ -340,6 +377,10 @@ fn respond(
             Response::Replayed(exporters.get()?.upgrade()?.replay_own(&sink, is_first))
         }
         Request::LetterCounts => Response::LetterCounts(exporters.get()?.upgrade()?.own_letter_counts()),
+        Request::HandOver { sink, partition, base64 } => {
+            let lines = STANDARD.decode(base64).ok()?;
+            Response::HandedOver(exporters.get()?.upgrade()?.store_letters(&sink, partition, &lines))
+        }
         Request::Erasures { partition, after } => {
             Response::Erasures(erasures::scan(&sinks.journal(partition)?, after).ok()?)
         }

@@ -14,9 +14,6 @@ use crate::limits::LISTED_DEAD_LETTER_COUNT_MAX;
 
 /// A step of a replay starts no batch after this time.
 const STEP_TIME: Duration = Duration::from_secs(5);
-/// The number of lines in a batch, and the size at which it ends earlier.
-const BATCH_LINES: usize = 100;
-const BATCH_BYTES: usize = 1 << 20;
 /// The length of a reason in a listing, in characters.
 const REASON_LENGTH_MAX: usize = 500;
 
@@ -129,18 +126,10 @@ fn replay_files(sink: &LeaderOnly, is_first: bool, step: &mut ReplayStep) -> Res
 }
 
 fn replay_batch(sink: &LeaderOnly, mut file: DeadLetterFile, step: &mut ReplayStep) -> Result<(), Failure> {
-    let (mut lines, mut batch, mut bytes) = (file.lines().map_err(unusable)?, Vec::new(), 0);
-    while batch.len() < BATCH_LINES
-        && bytes < BATCH_BYTES
-        && let Some(line) = lines.next().transpose().map_err(unusable)?
-    {
-        bytes += line.len() + 1;
-        batch.push(line);
-    }
-    if batch.is_empty() {
+    let (batch, bytes) = file.next_batch().map_err(unusable)?;
+    if bytes == 0 {
         return file.remove().map_err(unusable);
     }
-    batch.retain(|line| !line.is_empty());
     let (mut letters, mut malformed) = (Vec::<DeadLetter<'_>>::new(), Vec::new());
     for line in &batch {
         serde_json::from_slice(line).map_or_else(|_| malformed.push(line), |letter| letters.push(letter));
@@ -150,7 +139,7 @@ fn replay_batch(sink: &LeaderOnly, mut file: DeadLetterFile, step: &mut ReplaySt
     let replay = Replay { partition: file.partition, letters: &letters, filter, dead_letters: &dead_letters };
     sink.definition.target.replay(replay)?;
     malformed.into_iter().try_for_each(|line| dead_letters.add_line(line))?;
-    file.advance(bytes as u64).map_err(unusable)?;
+    file.advance(bytes).map_err(unusable)?;
     let kept = dead_letters.take_count();
     step.delivered += (batch.len() as u64).saturating_sub(kept);
     step.kept += kept;
