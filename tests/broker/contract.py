@@ -176,6 +176,8 @@ def reasons(broker, *_):
 @suite.check("a change is refused if it would ignore a dry run, or a parameter with the wrong spelling or place")
 def ignored_parameters(broker, *_):
     broker.call("POST", "/topics?name=kept&cache=1&dryRun=false", {"name": "kept"})
+    for name, off in [("capital", "False"), ("digit", "0")]:
+        broker.call("POST", f"/topics?name={name}&dryRun={off}", {"dry-run": off})
     before = broker.get("/topics"), broker.get("/config")
     for method, path, body, advice in [
         ("PUT", "/config/history-days?dryRun=true", {"value": 500}, "use the query parameter 'dry_run'"),

@@ -31,7 +31,9 @@ fn normalized(name: &str) -> String {
 }
 
 fn is_on(value: &str) -> bool {
-    !matches!(value, "false" | "null")
+    !["false", "null", "none", "0", "no", "off"]
+        .iter()
+        .any(|it| value.trim_matches('"').eq_ignore_ascii_case(it))
 }
 
 /// Takes each word of a form or of invalid JSON for a field, and the next word for its value.
