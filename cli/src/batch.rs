@@ -46,11 +46,11 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         Verb::List(connection) => {
             let request =
                 json!({"sort": [{"field": "batchOperationKey", "order": "DESC"}], "page": {"limit": 1_000}});
-            let found: Page<_> = connection.post_body("/v2/batch-operations/search", &request)?;
+            let found = crate::search::all(connection, "/v2/batch-operations/search", &request)?;
             if json::is_requested() {
-                json::print(json!(found.items))
+                json::print(json!(found))
             } else {
-                print(&found.items)
+                print(&found)
             }
             Ok(())
         }
