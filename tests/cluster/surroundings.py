@@ -138,9 +138,10 @@ def isolated_restore():
         with Broker(partitions=3, start=False, flags=["--backup-store", store.as_uri()]) as copy:
             restored = second.json("backup", "restore", 1, "--backup-store", store.as_uri(), "--data-dir", copy.data_dir, "--isolated")
             same(restored["withData"], [1, 2, 3, 4, 5, 6])
-            for topic in ("third", "fourth"):
+            for topic, partitions in (("third", 5), ("fourth", 6)):
                 copy.start()
                 settle(copy)
+                copy.run("cluster", "change", "--partitions", partitions, "--wait", 30)
                 same([key for key in keys if not copy.is_active(key)], [])
                 keys += create(copy, 4)
                 copy.run("topic", "create", topic)
