@@ -1,6 +1,7 @@
 """What an operator does after a target has misbehaved: reads the lag, replays dead letters and changes the sink."""
 
 import json
+import shutil
 import sys
 import tempfile
 import urllib.parse
@@ -89,7 +90,11 @@ def removed_broker():
         first.call("PATCH", "/actuator/cluster", {"brokers": {"remove": [2]}, "partitions": {"replicationFactor": 2}})
         eventually("a blocked move", is_blocked)
         same(first.get("/actuator/cluster")["pendingChange"]["status"], "IN_PROGRESS")
+        last.pause()
+        same([move["lacks"] for move in first.get("/cluster")["moves"]], ["a response from broker 2"])
         last.kill()
+        # An operator's copy is not the directory of a sink.
+        shutil.copytree(last.data_dir / "sinks/dead-letters/hook", last.data_dir / "sinks/dead-letters/a.copy")
         last.start()
         eventually("a blocked move after a restart", is_blocked)
         for path in obstacles:

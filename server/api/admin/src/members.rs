@@ -64,13 +64,15 @@ impl ClusterRoutes {
         });
         let mut moves = Vec::from_iter(moves);
         // A broker must not be stopped before it has handed over its dead letters.
-        for letters in self.sinks.iter().flat_map(|sinks| sinks.letters_outside(placement.brokers())) {
-            let (partition, broker) = (letters.partition, letters.broker);
-            if moves.iter().all(|it| it.partition != partition) {
-                let to = placement.wanted(partition, view.map().factor(partition).max(1));
-                let (from, lacks) =
-                    ([&to[..], &[broker]].concat(), format!("the dead letters of broker {broker}"));
-                moves.push(ReplicaMove { partition, from, to, lacks: Some(lacks) });
+        for (broker, backlog) in self.sinks.iter().flat_map(|sinks| sinks.backlogs(placement.brokers())) {
+            let awaited = if backlog.is_some() { "the dead letters of" } else { "a response from" };
+            for partition in backlog.unwrap_or(vec![PartitionId::CATALOG]) {
+                if moves.iter().all(|it| it.partition != partition) {
+                    let to = placement.wanted(partition, view.map().factor(partition).max(1));
+                    let (from, lacks) =
+                        ([&to[..], &[broker]].concat(), Some(format!("{awaited} broker {broker}")));
+                    moves.push(ReplicaMove { partition, from, to, lacks });
+                }
             }
         }
         moves

@@ -23,8 +23,9 @@ use tidemill_sinks::{Failure, OnLag, Setup, SinkState, SinkStatus, Sinks, Unknow
 use crate::ExporterError::{self, NotFound, Refused, Thread, Unavailable};
 use crate::access::Access;
 use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
+use crate::dead_letters::DeadLetterStore;
 use crate::dead_letters::counts::{Gauges, LetterCount};
-use crate::dead_letters::{DeadLetterStore, handover};
+use crate::dead_letters::handover::{self, Backlog};
 use crate::definition::{BUILT_IN_NAMES, Definition, Unusable, check_name, merge};
 use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
@@ -552,13 +553,15 @@ impl Exporters {
         self.broker.dead_letters.counts(self.broker.view.broker_id())
     }
 
-    /// The dead letters that brokers other than `members` have yet to hand over.
-    pub fn letters_outside(&self, members: &[BrokerId]) -> Vec<LetterCount> {
-        let mut counts = self.broker.peers.letters_outside(members);
-        if !members.contains(&self.broker.view.broker_id()) && self.check_not_isolated().is_ok() {
-            counts.extend(self.own_letter_counts());
-        }
-        counts
+    pub(crate) fn own_backlog(&self) -> Backlog {
+        Some(handover::files(&self.broker).ok()?.iter().map(|(_, file)| file.partition).collect())
+    }
+
+    /// What the former members that are not among `members` have yet to hand over.
+    pub fn backlogs(&self, members: &[BrokerId]) -> BTreeMap<BrokerId, Backlog> {
+        let (own, mut backlogs) = (self.broker.view.broker_id(), self.broker.peers.backlogs(members));
+        backlogs.extend((!members.contains(&own)).then(|| (own, self.own_backlog())));
+        backlogs
     }
 
     /// Stores the dead letters that a removed broker hands over.

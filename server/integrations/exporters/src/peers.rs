@@ -17,6 +17,7 @@ use tidemill_sinks::{Batch, Failure, SinkPosition, SinkStatus, Sinks, oldest_pos
 use crate::Exporters;
 use crate::dead_letters::counts::LetterCount;
 use crate::dead_letters::erasures::{self, Scan};
+use crate::dead_letters::handover::Backlog;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::replay::{LetterListing, ReplayStep};
 use crate::state::{Item, SharedState};
@@ -45,8 +46,9 @@ enum Request {
         sink: String,
         is_first: bool,
     },
-    /// Release 0.4 refuses these three.
+    /// Release 0.4 refuses these four.
     LetterCounts,
+    Backlog,
     /// Lines of a removed broker's dead-letter file.
     HandOver {
         sink: String,
@@ -82,6 +84,7 @@ enum Response {
     DeadLetters(Result<LetterListing, String>),
     Replayed(ReplayStep),
     LetterCounts(Vec<LetterCount>),
+    Backlog(Backlog),
     HandedOver(Result<(), String>),
     Erasures(Scan),
 }
@@ -223,15 +226,19 @@ impl Peers {
         (statuses, counts.into_values().flatten().collect())
     }
 
-    /// The dead letters of the reachable peers that were members, and are not among `members`.
-    pub fn letters_outside(&self, members: &[BrokerId]) -> Vec<LetterCount> {
+    /// What the reachable peers that were members, and are not among `members`, have yet to hand over.
+    pub fn backlogs(&self, members: &[BrokerId]) -> BTreeMap<BrokerId, Backlog> {
         let mut removed = self.reachable();
         removed.retain(|broker| !members.contains(broker) && self.view.map().placement().has_had(*broker));
-        let responses =
-            self.call_each(removed.into_iter().map(|it| (it, &Request::LetterCounts)), STATUS_TIMEOUT);
-        let read =
-            |response| if let Ok(Response::LetterCounts(counts)) = response { counts } else { Vec::new() };
-        responses.into_iter().flat_map(|(_, response)| read(response)).collect()
+        let requests = removed.iter().flat_map(|it| [(*it, &Request::Status), (*it, &Request::Backlog)]);
+        let responses = self.call_each(requests, STATUS_TIMEOUT);
+        let read = |pair: &[(BrokerId, Result<Response, CallError>)]| match (&pair[0].1, &pair[1].1) {
+            (_, Ok(Response::Backlog(backlog))) => backlog.clone(),
+            // Release 0.4 hands nothing over.
+            (Ok(_), Err(CallError::Refused)) => Some(Vec::new()),
+            _ => None,
+        };
+        removed.into_iter().zip(responses.chunks(2).map(read)).collect()
     }
 
     /// Stores dead letters on a member, preferably on a replica of their partition.
@@ -377,6 +384,7 @@ fn respond(
             Response::Replayed(exporters.get()?.upgrade()?.replay_own(&sink, is_first))
         }
         Request::LetterCounts => Response::LetterCounts(exporters.get()?.upgrade()?.own_letter_counts()),
+        Request::Backlog => Response::Backlog(exporters.get().and_then(|it| it.upgrade()?.own_backlog())),
         Request::HandOver { sink, partition, base64 } => {
             let lines = STANDARD.decode(base64).ok()?;
             Response::HandedOver(exporters.get()?.upgrade()?.store_letters(&sink, partition, &lines))

@@ -5,25 +5,35 @@
 
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_sinks::Failure;
 
-use super::unusable;
+use super::{DeadLetterFile, unusable};
+use crate::definition::check_name;
 use crate::leader::Broker;
 
 /// A step starts no batch after this time.
 const STEP_TIME: Duration = Duration::from_secs(2);
 
+/// The partitions of which a broker has dead letters, or `None` if that is unknown.
+pub type Backlog = Option<Vec<PartitionId>>;
+
+/// The files to hand over, each with the name of its sink. Directories that no sink can have written stay.
+pub fn files(broker: &Broker) -> Result<Vec<(String, DeadLetterFile)>, Failure> {
+    let mut files = broker.dead_letters.all_files().map_err(unusable)?;
+    files.retain(|(sink, _)| check_name(sink).is_ok() && !broker.view.map().is_isolated());
+    Ok(files)
+}
+
 /// Moves batches for a limited time, if this broker has been removed.
 pub fn step(broker: &Broker) -> Result<(), Failure> {
-    let (store, map) = (&broker.dead_letters, broker.view.map());
-    let own = broker.view.broker_id();
-    let is_member = map.placement().brokers().contains(&own);
-    if is_member || map.is_isolated() || !map.placement().has_had(own) {
+    let store = &broker.dead_letters;
+    if broker.view.map().placement().brokers().contains(&broker.view.broker_id()) {
         return Ok(());
     }
     let end_ns = broker.clock.monotonic_ns() + STEP_TIME.as_nanos() as u64;
     let _exclusive = store.cleaner.exclude();
-    while let Some((sink, oldest)) = store.all_files().map_err(unusable)?.into_iter().next() {
+    while let Some((sink, oldest)) = files(broker)?.into_iter().next() {
         // The receiver may not have the log with the erasures that this broker has yet to apply.
         let topic = broker.topic(oldest.partition);
         let is_clean = topic.map_or(Ok(true), |topic| store.cleaner.catch_up(broker, &topic, end_ns))?;
