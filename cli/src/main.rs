@@ -6,7 +6,6 @@ mod backup;
 mod batch;
 mod bench;
 mod bulk;
-mod cancel;
 mod check;
 mod cluster;
 mod cluster_variable;
@@ -32,6 +31,7 @@ mod help;
 mod incidents;
 mod init;
 mod instance;
+mod instance_state;
 mod job_policy;
 mod journal;
 mod json;
@@ -60,7 +60,6 @@ mod sinks;
 mod standby;
 mod start;
 mod status;
-mod suspend;
 mod test;
 mod topic;
 mod trigger;
@@ -213,11 +212,11 @@ enum Verb {
     /// Suspend a process instance, or all instances that match a filter
     ///
     /// A suspended instance keeps its state, but does not advance until it is resumed.
-    Suspend(suspend::Arguments),
+    Suspend(instance_state::Arguments),
     /// Resume a suspended process instance, or all instances that match a filter
-    Resume(suspend::Arguments),
+    Resume(instance_state::Arguments),
     /// Cancel a process instance, or all instances that match a filter
-    Cancel(cancel::Arguments),
+    Cancel(instance_state::Arguments),
     /// Delete a deployed resource or a finished process instance
     #[command(subcommand)]
     Delete(delete::Verb),
@@ -359,9 +358,9 @@ fn main() -> ExitCode {
         Verb::Modify(arguments) => modify::run(&arguments),
         Verb::Migrate(arguments) => migrate::run(&arguments),
         Verb::Delete(verb) => delete::run(&verb),
-        Verb::Suspend(arguments) => suspend::suspend(&arguments),
-        Verb::Resume(arguments) => suspend::resume(&arguments),
-        Verb::Cancel(arguments) => cancel::run(&arguments),
+        Verb::Suspend(arguments) => instance_state::suspend(&arguments),
+        Verb::Resume(arguments) => instance_state::resume(&arguments),
+        Verb::Cancel(arguments) => instance_state::cancel(&arguments),
         Verb::Resolve(arguments) => resolve::run(&arguments),
         Verb::Retry(arguments) => retry::run(&arguments),
         Verb::Batch(verb) => batch::run(&verb),

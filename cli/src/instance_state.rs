@@ -1,9 +1,10 @@
-//! `tidemill suspend` and `tidemill resume`: for one process instance, or for all instances that match a filter.
+//! `tidemill suspend|resume|cancel`: for one process instance, or for all instances that match a filter.
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidemill_grpc::proto::gateway::CancelProcessInstanceRequest;
 
-use super::connection::Connection;
+use super::connection::{Connection, block_on};
 use super::{CliError, bulk, output};
 
 /// Command-line options.
@@ -40,14 +41,7 @@ pub fn resume(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 fn run(arguments: &Arguments, route: &str, state: &str, (verb, done): (&str, &str)) -> Result<(), CliError> {
-    let Some(key) = arguments.key else {
-        let mut filter = bulk::filter(&arguments.filter, false)?;
-        filter.extend(arguments.all.then(|| ("state".to_owned(), Value::from(state))));
-        let request = json!({ "filter": filter });
-        let path = format!("/v2/process-instances/{route}");
-        let action = bulk::Action { path: &path, request, words: (verb, "process instances") };
-        return bulk::run(&arguments.connection, &arguments.options, action);
-    };
+    let Some(key) = arguments.key else { return run_batch(arguments, route, state.into(), verb) };
     let failed =
         CliError::not_done_over_http(format!("cannot {} process instance {key}", verb.to_lowercase()));
     let response = arguments
@@ -56,4 +50,32 @@ fn run(arguments: &Arguments, route: &str, state: &str, (verb, done): (&str, &st
     response.map_err(|error| failed(error).for_key("process instance", key))?;
     output::result(json!({"processInstanceKey": key}), &format!("{done} process instance {key}"));
     Ok(())
+}
+
+/// Runs `tidemill cancel`.
+pub fn cancel(arguments: &Arguments) -> Result<(), CliError> {
+    let Some(key) = arguments.key else {
+        return run_batch(arguments, "cancellation", json!({"$in": ["ACTIVE", "SUSPENDED"]}), "Cancel");
+    };
+    block_on(async {
+        let mut client = arguments.connection.client().await?;
+        let request = CancelProcessInstanceRequest { process_instance_key: key, ..Default::default() };
+        let refused = CliError::not_done(format!("cannot cancel process instance {key}"));
+        client
+            .cancel_process_instance(request)
+            .await
+            .map_err(|status| refused(status).for_key("process instance", key))
+    })?;
+    let text = format!("canceled process instance {key}");
+    output::text_or_either(&text, json!({"processInstanceKey": key}), json!({}));
+    Ok(())
+}
+
+/// `state` is the filter of `--all`.
+fn run_batch(arguments: &Arguments, route: &str, state: Value, verb: &str) -> Result<(), CliError> {
+    let mut filter = bulk::filter(&arguments.filter, false)?;
+    filter.extend(arguments.all.then(|| ("state".to_owned(), state)));
+    let (path, request) = (format!("/v2/process-instances/{route}"), json!({ "filter": filter }));
+    let action = bulk::Action { path: &path, request, words: (verb, "process instances") };
+    bulk::run(&arguments.connection, &arguments.options, action)
 }
