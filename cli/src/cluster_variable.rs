@@ -3,7 +3,6 @@
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
-use tidemill_api::Page;
 use tidemill_api::workflow::ClusterVariable;
 use tonic::Code;
 
@@ -107,17 +106,9 @@ impl Set {
 }
 
 fn list(connection: &Connection) -> Result<(), CliError> {
-    let (mut variables, mut after) = (Vec::new(), None);
-    loop {
-        let body = json!({"sort": [{"field": "name"}], "page": {"limit": PAGE_ITEMS, "after": after}});
-        let found: Page<ClusterVariable> =
-            connection.post_body(&format!("{ROUTE}/search?truncateValues=false"), &body)?;
-        variables.extend_from_slice(&found.items);
-        if found.items.len() < PAGE_ITEMS {
-            break;
-        }
-        after = found.page.end_cursor;
-    }
+    let request = json!({"sort": [{"field": "name"}], "page": {"limit": PAGE_ITEMS}});
+    let variables: Vec<ClusterVariable> =
+        crate::search::all(connection, &format!("{ROUTE}/search?truncateValues=false"), &request)?;
     if json::is_requested() {
         json::print(json!(variables));
         return Ok(());

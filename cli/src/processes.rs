@@ -10,8 +10,8 @@ use super::connection::Connection;
 use super::json::field;
 use super::{CliError, json, output, search};
 
-/// Maximum length of the list.
-const LISTED_MAX: usize = 10_000;
+/// Maximum number of items per request.
+const PAGE_ITEMS: usize = 10_000;
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -28,16 +28,16 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let filter = if arguments.all { json!({}) } else { json!({"isLatestVersion": true}) };
     let sort = json!([{"field": "processDefinitionId"}, {"field": "version", "order": "DESC"}]);
-    let request = json!({"filter": filter, "sort": sort, "page": {"limit": LISTED_MAX}});
+    let request = json!({"filter": filter, "sort": sort, "page": {"limit": PAGE_ITEMS}});
     let mut definitions: Vec<Value> = search::all(connection, "/v2/process-definitions/search", &request)?;
-    let request = json!({"page": {"limit": LISTED_MAX}});
+    let request = json!({"page": {"limit": PAGE_ITEMS}});
     let running: Vec<ProcessCount> =
         search::all(connection, "/v2/process-definitions/statistics/process-instances", &request)?;
     let mut versions = Vec::new();
     for process in running.iter().filter(|_| arguments.all) {
         let filter =
             json!({"processDefinitionId": process.process_definition_id, "tenantId": process.tenant_id});
-        let request = json!({"filter": filter, "page": {"limit": LISTED_MAX}});
+        let request = json!({"filter": filter, "page": {"limit": PAGE_ITEMS}});
         let path = "/v2/process-definitions/statistics/process-instances-by-version";
         versions.extend(search::all::<VersionCount>(connection, path, &request)?);
     }

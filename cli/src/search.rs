@@ -160,18 +160,29 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
     Ok(found)
 }
 
-/// Requests one page that should have all results, and warns if it does not.
+/// Reads all pages of a search, and warns if results are missing.
 pub fn all<T: serde::de::DeserializeOwned>(
     connection: &Connection,
     path: &str,
     request: &Value,
 ) -> Result<Vec<T>, CliError> {
-    let Page { items, page } = connection.post_body(path, request)?;
-    let is_cut = page.total_items > items.len() as u64;
-    let cut = is_cut.then(|| format!("only {} of {} results are used", items.len(), page.total_items));
-    let notes = limits(&Coverage { history: None, ..page.coverage }).chain(cut);
-    notes.for_each(|note| output::note(&format!("warning: {note}")));
-    Ok(items)
+    let (mut request, mut all, mut notes) = (request.clone(), Vec::new(), BTreeSet::new());
+    loop {
+        let Page { items, page } = connection.post_body(path, &request)?;
+        let is_past_end = items.is_empty();
+        all.extend(items);
+        notes.extend(limits(&Coverage { history: None, ..page.coverage }));
+        if is_past_end || (!page.has_more_total_items && all.len() as u64 >= page.total_items) {
+            break;
+        }
+        let Some(cursor) = page.end_cursor else {
+            notes.insert(format!("only {} of {} results are used", all.len(), page.total_items));
+            break;
+        };
+        request["page"]["after"] = cursor.into();
+    }
+    notes.iter().for_each(|note| output::note(&format!("warning: {note}")));
+    Ok(all)
 }
 
 /// Returns a note for each reason why a page may be incomplete.

@@ -61,6 +61,17 @@ def scopes():
     broker.get("cluster-variables/global/shop", 404)
 
 
+@suite.check("the command line lists more than one page")
+def pages():
+    with Broker(partitions=1) as other:
+        other.run("topic", "create", "acme", "--tenant", "acme")
+        names = [f"v{number:04}" for number in range(1_100)]
+        for number, name in enumerate(names):
+            other.call("POST", f"cluster-variables/{'global' if number % 2 else 'tenants/acme'}", {"name": name, "value": 1})
+        listed = other.run("cluster-variable", "list")
+        same(([line.split()[0] for line in listed.stdout.splitlines()[1:]], listed.stderr), (names, ""))
+
+
 @suite.check("cluster variables are validated and can be searched")
 def validation():
     route = "cluster-variables/global"

@@ -202,19 +202,11 @@ pub fn fetch(connection: &Connection, wanted: Wanted<'_>) -> Result<Option<(i64,
 
 /// Passes the latest version of each deployed process to `take`.
 pub fn for_each_process(connection: &Connection, take: &mut dyn FnMut(i64, File)) -> Result<(), CliError> {
-    let mut request = json!({"filter": {"isLatestVersion": true}, "page": {}});
-    loop {
-        let found: Page<Value> = connection.post_body("/v2/process-definitions/search", &request)?;
-        for key in found
-            .items
-            .iter()
-            .filter_map(|it| key_of(&it[field!(PROCESS_DEFINITIONS, "processDefinitionKey")]))
-        {
-            fetch(connection, Wanted::Process(key))?.into_iter().for_each(|(key, file)| take(key, file));
-        }
-        if found.items.is_empty() || found.page.end_cursor.is_none() {
-            return Ok(());
-        }
-        request["page"]["after"] = found.page.end_cursor.into();
+    let request = json!({"filter": {"isLatestVersion": true}});
+    let found: Vec<Value> = crate::search::all(connection, "/v2/process-definitions/search", &request)?;
+    for key in found.iter().filter_map(|it| key_of(&it[field!(PROCESS_DEFINITIONS, "processDefinitionKey")]))
+    {
+        fetch(connection, Wanted::Process(key))?.into_iter().for_each(|(key, file)| take(key, file));
     }
+    Ok(())
 }
