@@ -10,6 +10,7 @@ import sys
 import time
 
 from tests.harness import (
+    PROCESSES,
     TIMEOUT_SECONDS,
     Broker,
     Cluster,
@@ -123,6 +124,22 @@ def process_counts():
         eventually(lambda: str(counts()), lambda: counts() == [(2, 0), (1, 3)])
         cluster.brokers[2].stop()
         contains(first.run("processes", "--topic", "single").stderr, "are missing")
+
+
+@suite.check("a search finds a write that the followers have committed before the leader's slow flush")
+def slow_leader():
+    with Cluster(partitions=1, start=False) as cluster:
+        first = cluster.brokers[0]
+        first.flags += ["--io", "portable"]
+        first.prefix = ["strace", "-D", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=fdatasync"]
+        first.prefix += ["-e", "inject=fdatasync:delay_enter=100000"]
+        cluster.start()
+        first.run("status", "--wait", TIMEOUT_SECONDS)
+        cluster.transfer(1, first)
+        first.run("deploy", PROCESSES / "straight.bpmn")
+        for count in range(1, 11):
+            first.create("straight")
+            same(len(first.search("process-instances")), count)
 
 
 @suite.check("the backup of a changed cluster is restored to one isolated broker")

@@ -19,6 +19,8 @@ use crate::{Duty, Failure, Gap, OnLag, Setup, Sink, SinkPosition};
 
 /// How often an active log is polled. The journal caches new records in memory meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The same while a reader waits for entries that are committed, but not durable here yet.
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How often an idle log is polled. A waiting reader wakes the runner immediately.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of consecutive empty polls after which a log counts as idle.
@@ -520,6 +522,9 @@ impl SinkRunner {
         let is_idle = session.empty_poll_count > IDLE_POLL_COUNT;
         if is_idle {
             session.batch = Batch::default();
+        }
+        if self.control.lock().wanted_index > self.journal.readable_index() {
+            return Ok(Delay::of(if is_idle { POLL_INTERVAL } else { FLUSH_POLL_INTERVAL }));
         }
         let time = if is_idle { IDLE_POLL_INTERVAL } else { POLL_INTERVAL };
         Ok(Delay { time, read: session.position.index })

@@ -15,7 +15,7 @@ use std::{fs, io};
 use tidemill_cluster::{ClusterView, HistorySettings, Topic};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
-use tidemill_journal::LogHold;
+use tidemill_journal::{JournalHandle, LogHold};
 use tidemill_sinks::limits::SINK_LOG_BYTES_MAX;
 use tidemill_sinks::{Failure, Sinks};
 
@@ -147,17 +147,17 @@ impl Cleaner {
         let clean = || self.clean(&broker.dead_letters).map_err(unusable);
         clean()?;
         for partition in self.partitions().into_iter().filter(|partition| topic.contains(*partition)) {
-            // After a restart, entries are durable before they are known to be committed.
-            let durable_index = || self.sinks.journal(partition).map_or(0, |it| it.durable_index());
-            let (last, wait_end_ns) =
-                (durable_index(), broker.clock.monotonic_ns() + WAIT_TIME.as_nanos() as u64);
+            // After a restart, entries are durable before they are known to be committed. On a slow disk, it is the reverse.
+            let end_of = |it: JournalHandle| it.durable_index().max(it.committed_index().unwrap_or(0));
+            let end = || self.sinks.journal(partition).map_or(0, end_of);
+            let (last, wait_end_ns) = (end(), broker.clock.monotonic_ns() + WAIT_TIME.as_nanos() as u64);
             let index = || locked(&self.state).cursors.get(&partition).map_or(u64::MAX, |it| it.index);
             loop {
                 match self.read(broker, partition, self.view.own_term(partition).is_none()) {
                     Some(true) if broker.clock.monotonic_ns() >= end_ns => return clean().map(|()| false),
                     Some(true) if self.is_full() => clean()?,
                     Some(true) => {}
-                    Some(false) if index() >= last.min(durable_index()) => break,
+                    Some(false) if index() >= last.min(end()) => break,
                     _ if broker.clock.monotonic_ns() < wait_end_ns => std::thread::sleep(POLL_INTERVAL),
                     _ => {
                         return Err(Failure(format!(
