@@ -5,6 +5,7 @@ use tidemill_record::value::{JobPermitValue, JobValue, PermitItem, Value};
 
 use super::job::put_job;
 use super::{ApplierContext, job_scheduler, permit_accounts};
+use crate::job_limits::holders::LingerRow;
 use crate::state::{AccountId, AccountRow, BucketRow, JobRow, JobState, LimitRow, LoanRow, NumberRow, State};
 
 const VALID: &str = "the engine has encoded the row";
@@ -41,10 +42,12 @@ pub fn apply_item(state: &mut State, item: &PermitItem<'_>) {
         }
         PermitTable::Linger => {
             state.lingering_jobs.put_bytes(&mut state.undo, number, row);
-            state.due_lingering.insert(&mut state.undo, (number_in(row), number));
+            state
+                .due_lingering
+                .insert(&mut state.undo, (LingerRow::take(row).expect(VALID).deadline, number));
         }
         PermitTable::Release => {
-            if let Some(NumberRow { number: deadline }) = state.lingering_jobs.row(&number) {
+            if let Some(LingerRow { deadline, .. }) = state.lingering_jobs.row(&number) {
                 state.lingering_jobs.remove(&mut state.undo, &number);
                 state.due_lingering.remove(&mut state.undo, (deadline, number));
             }

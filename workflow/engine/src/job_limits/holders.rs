@@ -6,7 +6,23 @@ use tidemill_record::value::CONNECTOR_WORKER;
 use super::Changes;
 use crate::context::Context;
 use crate::limits::PERMIT_ITEMS_MAX;
-use crate::state::{AccountRow, LimitRow, NO_RATES, NumberRow, State};
+use crate::state::{AccountRow, LimitRow, NO_RATES, State, number_row};
+use crate::table::text_hash_wide;
+
+number_row! {
+    /// A canceled job whose call may still be running.
+    LingerRow {
+        /// The end of its timeout, epoch ms.
+        deadline: i64 = 0, "deadline";
+    } optional {
+        /// The lower half of its type's hash. A new limit of that type counts it with its last key and host.
+        job_type: i64 = 0;
+        /// The hash of its key.
+        key_hash: i64 = 0;
+        /// Its host key.
+        host: i64 = 0;
+    }
+}
 
 fn scheduled_account(state: &State, job_key: i64) -> Option<(i64, i64)> {
     state
@@ -16,14 +32,18 @@ fn scheduled_account(state: &State, job_key: i64) -> Option<(i64, i64)> {
 
 /// A job is about to be canceled. If the connector runs it, it keeps its permit until the call is aborted or its timeout ends.
 pub fn linger(context: &mut Context<'_, '_, '_>, job_key: i64) {
-    if context.state.permit_holders.is_empty() || scheduled_account(context.state, job_key).is_none() {
+    let state = &*context.state;
+    if state.permit_holders.is_empty() || state.accounts_of_holder(job_key).next().is_none() {
         return;
     }
-    if let Some(job) =
-        context.state.job(job_key).map(|row| row.job).filter(|job| job.worker == CONNECTOR_WORKER)
-    {
-        let (mut changes, deadline) = (Changes::default(), NumberRow { number: job.deadline });
-        changes.put(context.state, PermitTable::Linger, (0, 0), job_key, &deadline);
+    // Its permit may be from a limit that has just been replaced.
+    let is_scheduled =
+        |job_type| state.job_gate(job_type).is_some_and(|it| state.scheduled_limit(&it).is_some());
+    let job = state.job(job_key).map(|row| row.job);
+    if let Some(job) = job.filter(|job| job.worker == CONNECTOR_WORKER && is_scheduled(job.job_type)) {
+        let (job_type, mut changes) = (text_hash_wide(job.job_type) as i64, Changes::default());
+        let row = LingerRow { deadline: job.deadline, job_type, key_hash: job.key_hash, host: job.host_key };
+        changes.put(context.state, PermitTable::Linger, (0, 0), job_key, &row);
         changes.finish(context);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tidemill_record::value::JobKey;
 use tidemill_record::{LimitPhase, PermitMode, PermitTable};
 
+use super::holders::LingerRow;
 use super::{Changes, Items, Reports, compat, keys};
 use crate::applier::permit_accounts::{demand, rank, request_mark};
 use crate::context::Context;
@@ -74,7 +75,8 @@ number_row! {
     }
 }
 
-/// Counts the next activated jobs towards a new limit. No job of its type is activated meanwhile.
+/// Counts the next activated jobs towards a new limit, and then the canceled ones that linger. No job of its type is
+/// activated meanwhile.
 pub(super) fn count_activated(
     context: &mut Context<'_, '_, '_>,
     changes: &mut Changes,
@@ -84,17 +86,15 @@ pub(super) fn count_activated(
     let count_max = if limit.counts_active() { PERMIT_ITEMS_MAX } else { 0 };
     let activated = context.state.deadlines.range_from((limit.cursor_deadline, limit.cursor_key));
     let activated: Vec<(i64, i64)> = activated.take(count_max).collect();
-    let (mut counts, mut cursor, work) = (BTreeMap::<(i64, i64), i64>::new(), None, keys::Work::begin());
+    let (mut holders, mut cursor, work) = (Vec::new(), None, keys::Work::begin());
+    let is_counted = |state: &State, job_key| state.accounts_of_holder(job_key).any(|id| id.0 == limit.id);
     for (index, (deadline, job_key)) in activated.into_iter().enumerate() {
         if index + 1 == count_max || work.is_exhausted() {
             cursor = Some((deadline, job_key));
             break;
         }
         let (_, job) = context.state.job_place(job_key).expect("an activated job exists");
-        let holder = context.state.permit_holders.first_from((job_key, limit.id, i64::MIN));
-        if text_hash_wide(job.job_type) != limit.job_type
-            || holder.is_some_and(|it| (it.0, it.1) == (job_key, limit.id))
-        {
+        if text_hash_wide(job.job_type) != limit.job_type || is_counted(context.state, job_key) {
             continue;
         }
         let (scope_key, known_host) = (job.element_instance_key, job.host_key);
@@ -104,6 +104,23 @@ pub(super) fn count_activated(
             host = keys::host_of(context, &limit, scope_key, known_host);
             key_hash = keys::evaluate(context, limit.job_type, scope_key).unwrap_or(NULL_HASH) ^ host;
         }
+        holders.push((job_key, key_hash, host));
+    }
+    if cursor.is_none() && limit.is_scheduled() {
+        let state = &*context.state;
+        let lingering = state.due_lingering.range_from((i64::MIN, i64::MIN)).filter_map(|(_, job_key)| {
+            let row: LingerRow = state.lingering_jobs.row(&job_key)?;
+            let host = if limit.has_hosts { row.host } else { 0 };
+            let key_hash = if row.key_hash == 0 { NULL_HASH } else { row.key_hash };
+            let key_hash = if limit.is_per_key { key_hash ^ host } else { WHOLE_LIMIT };
+            (row.job_type == limit.job_type as i64 && !is_counted(state, job_key))
+                .then_some((job_key, key_hash, host))
+        });
+        holders.extend(lingering.take(count_max - holders.len()));
+        cursor = (holders.len() == count_max).then_some((i64::MAX, 0));
+    }
+    let mut counts = BTreeMap::<(i64, i64), i64>::new();
+    for (job_key, key_hash, host) in holders {
         if host == 0 {
             changes.mark(context.state, PermitTable::Holder, (limit.id, key_hash), job_key);
         } else {

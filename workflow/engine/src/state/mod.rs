@@ -388,7 +388,7 @@ tables! {
         247 => permit_places: Table<PlaceId> = Table::new;
         /// An index of `permit_places` by line.
         248 => permit_lines: Ordered<LineEntry> = Ordered::new;
-        /// The deadlines of canceled connector jobs that hold their permits until their calls are aborted.
+        /// The canceled connector jobs that hold their permits until their calls are aborted.
         249 => lingering_jobs: Table<i64> = Table::new;
         /// An index of `lingering_jobs` by deadline.
         250 => due_lingering: Ordered<(i64, i64)> = Ordered::new;

@@ -96,6 +96,30 @@ fn a_canceled_call_keeps_its_permit_until_it_is_aborted_or_times_out() {
 }
 
 #[test]
+fn canceled_calls_count_towards_a_changed_policy() {
+    // The larger number needs several steps to count.
+    for count in [1, 600] {
+        let mut topic = Topic::with_types(1);
+        topic.change(REST, &format!("hostConcurrency={count}"));
+        (0..=count).for_each(|_| _ = topic.call(0, "https://a.example/x"));
+        let mut jobs = Vec::new();
+        while jobs.len() < count {
+            jobs.extend(
+                Some(topic.take(REST)).filter(|it| !it.is_empty()).expect("more calls are permitted"),
+            );
+        }
+        jobs.iter().for_each(|(job, instance)| _ = topic.of_key(*job).cancel(*instance));
+        for key in ["key==customer", "key="] {
+            topic.change(REST, key);
+            assert!(topic.take(REST).is_empty(), "{count}, {key}");
+        }
+        topic.of_key(jobs[0].0).command("JOB", "YIELD", jobs[0].0, &json!({}));
+        assert_eq!(topic.take(REST).len(), 1);
+        topic.0.check_replay();
+    }
+}
+
+#[test]
 fn the_result_of_a_call_waits_for_a_suspended_instance() {
     let mut topic = Topic::with_types(1);
     topic.change(REST, "hostConcurrency=1");
