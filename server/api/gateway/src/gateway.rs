@@ -221,6 +221,8 @@ impl Gateway {
         let routers = http.map(|parts| {
             routers(rest_config(&config, &topology, &open_streams), parts.backends, parts.routes, registry)
         });
+        // Building the OpenAPI document needs more memory than an idle broker uses.
+        tidemill_core::platform::release_free_memory();
         let http =
             routers.as_ref().map(|routers| listeners.open_http(routers)).transpose()?.unwrap_or_default();
         let resource_history = routers.as_ref().map(|routers| routers.resource_history.clone());
