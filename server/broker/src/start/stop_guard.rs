@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_cluster::topology::{Health, TopologySource};
-use tidemill_cluster::{ClusterView, ViewTopology, joined};
+use tidemill_cluster::{ClusterView, Problem, ViewTopology, joined};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 
@@ -36,7 +36,9 @@ fn dependent_partitions(view: &Arc<ClusterView>) -> Vec<PartitionId> {
         });
         view.is_voting(*partition) && is_needed(&Vec::from_iter(others))
     };
-    view.map().partitions().filter(depends).collect()
+    // No replica can return to a broker whose name is gone, as when a Helm release is uninstalled.
+    let has_name = !view.problems().list().contains_key(&Problem::AdvertisedName);
+    view.map().partitions().filter(|it| has_name && depends(it)).collect()
 }
 
 /// Returns when the broker may stop, or after `patience_seconds`.
