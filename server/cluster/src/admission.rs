@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_net::gossip::MemberState;
 use tidemill_net::inquiry::Inquiry;
 
 use crate::{BROKER_COUNT_MAX, ClusterView, Lineage, Problem};
@@ -118,12 +117,9 @@ impl ClusterView {
     ) -> Result<BrokerId, String> {
         let (catalog, peers) = (self.catalog(), self.peers());
         let peer = |id: BrokerId| peers.iter().find(|peer| peer.broker == id);
-        let is_running = |id: BrokerId| {
-            id == self.broker_id() || peer(id).is_some_and(|it| it.member.state == MemberState::Alive)
-        };
         if let Some(peer) = peers.iter().find(|peer| hash_of(&peer.member.peer_address) == address) {
             let id = peer.broker;
-            return match is_running(id) {
+            return match self.is_alive(id) {
                 true => Err(format!("broker {id} is still running with this broker's peer address")),
                 false => Ok(id),
             };
@@ -133,10 +129,11 @@ impl ClusterView {
             serde_json::from_str(metadata.get(NODE_IDS_ENTRY).unwrap_or("{}"))
                 .map_err(|error| format!("the assigned node IDs are malformed: {error}"))?;
         // A broker may have moved, and left its address to a new one.
-        if let Some((id, _)) = assigned.iter().find(|(id, other)| **other == address && !is_running(**id)) {
+        if let Some((id, _)) = assigned.iter().find(|(id, other)| **other == address && !self.is_alive(**id))
+        {
             return Ok(*id);
         }
-        if defaults_to_first && !is_running(BrokerId::FIRST) {
+        if defaults_to_first && !self.is_alive(BrokerId::FIRST) {
             return Ok(BrokerId::FIRST);
         }
         if !catalog.has_metadata() {
@@ -145,7 +142,10 @@ impl ClusterView {
                 .to_owned());
         }
         let is_free = |id: &BrokerId| {
-            !placement.has_had(*id) && !is_running(*id) && peer(*id).is_none() && !assigned.contains_key(id)
+            !placement.has_had(*id)
+                && !self.is_alive(*id)
+                && peer(*id).is_none()
+                && !assigned.contains_key(id)
         };
         let id = BrokerId::below(BROKER_COUNT_MAX)
             .find(is_free)
@@ -162,6 +162,8 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_net::gossip::MemberState;
+
     use tidemill_record::value::{MetadataValue, Value};
 
     use super::*;

@@ -230,7 +230,8 @@ impl ClusterView {
         Ok(brokers)
     }
 
-    pub(crate) fn is_alive(&self, broker: BrokerId) -> bool {
+    /// Whether a broker is reachable and not suspected.
+    pub fn is_alive(&self, broker: BrokerId) -> bool {
         broker == self.broker_id()
             || self
                 .locked()

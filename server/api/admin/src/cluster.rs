@@ -218,17 +218,9 @@ impl ClusterRoutes {
     /// Transfers one partition at a time, so that few are leaderless at once.
     fn rebalance(&self) -> Rebalancing {
         let map = self.view.map();
-        let reachable = |node_id: BrokerId| {
-            node_id == self.view.broker_id()
-                || self
-                    .view
-                    .peers()
-                    .iter()
-                    .any(|peer| peer.broker == node_id && peer.member.state == MemberState::Alive)
-        };
         let (mut moved, mut failed) = (Vec::new(), Vec::new());
         let full = self.view.brokers_with_full_disk();
-        let can_lead = |node_id: &BrokerId| reachable(*node_id) && !full.contains(node_id);
+        let can_lead = |node_id: &BrokerId| self.view.is_alive(*node_id) && !full.contains(node_id);
         for partition in map.partitions() {
             let Some(best) = map.members(partition).into_iter().find(can_lead) else {
                 continue;

@@ -103,3 +103,6 @@ impl LocalHistory for BrokerHistory {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

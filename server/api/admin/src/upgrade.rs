@@ -8,7 +8,6 @@ use tidemill_cluster::Release;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
-use tidemill_net::gossip::MemberState;
 
 use super::ClusterRoutes;
 
@@ -51,19 +50,13 @@ impl ClusterRoutes {
     /// Every broker must be reachable and support the newest formats, or it could never rejoin.
     fn obstacles(&self) -> Vec<String> {
         let view = self.view();
-        let peers = view.peers();
         let brokers = view.map().placement().brokers_in_use(view.map().factors());
-        let obstacle = |node_id: BrokerId| {
-            let peer = peers.iter().find(|peer| peer.broker == node_id);
-            let is_there = node_id == view.broker_id()
-                || peer.is_some_and(|peer| peer.member.state == MemberState::Alive);
-            match self.release(node_id).filter(|_| is_there) {
-                None => Some(format!("broker {node_id} is not reachable")),
-                Some(release) if release.known < Level::LATEST => {
-                    Some(format!("broker {node_id} runs Tidemill {}", release.version))
-                }
-                Some(_) => None,
+        let obstacle = |node_id: BrokerId| match self.release(node_id).filter(|_| view.is_alive(node_id)) {
+            None => Some(format!("broker {node_id} is not reachable")),
+            Some(release) if release.known < Level::LATEST => {
+                Some(format!("broker {node_id} runs Tidemill {}", release.version))
             }
+            Some(_) => None,
         };
         // The new formats would not let its replicas found it, because they have no claims.
         let is_unfounded = |partition: &PartitionId| view.leaders().leader(*partition).is_none();
@@ -116,15 +109,15 @@ impl ClusterRoutes {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::Arc;
 
     use tidemill_cluster::{ClusterView, Distribution, PartitionMap, Peer};
-    use tidemill_net::gossip::Member;
+    use tidemill_net::gossip::{Member, MemberState};
 
     use super::*;
 
-    fn peer(broker: u32, state: MemberState, version: &str) -> Peer {
+    pub(crate) fn peer(broker: u32, state: MemberState, version: &str) -> Peer {
         let member = Member {
             node: BrokerId(broker).node(),
             incarnation: 1,

@@ -61,11 +61,14 @@ impl PeerClient {
     ) -> impl FnOnce() -> Option<R::Response> + use<'_, R> {
         let call =
             self.rpc.as_ref().filter(|_| self.is_available(broker)).map(|rpc| rpc.call(broker, request));
+        // A broker that has just started suspects its peers, and may lose its first requests while it connects.
+        let was_alive = self.view.is_alive(broker);
         move || {
             let timeout = Duration::from_nanos(deadline_ns.saturating_sub(self.clock.monotonic_ns()));
             match call?.wait(timeout) {
                 Ok(response) => return Some(response),
                 Err(CallError::Refused) => {}
+                Err(CallError::TimedOut) if !was_alive => {}
                 Err(error @ CallError::Unreadable(_)) => {
                     tracing::warn!(%broker, "search on a peer failed: {error}")
                 }
