@@ -2,15 +2,12 @@
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tidemill_api::Page;
 use tidemill_api::workflow::GlobalListenerResponse;
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
 
 const PATH: &str = "/v2/global-task-listeners";
-/// More than the broker allows, so that one page has all listeners.
-const PAGE_LIMIT: usize = 1_000;
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -89,13 +86,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 fn list(connection: &Connection) -> Result<(), CliError> {
-    let page: Page<GlobalListenerResponse> =
-        connection.post_body(&format!("{PATH}/search"), &json!({"page": {"limit": PAGE_LIMIT}}))?;
+    let items: Vec<GlobalListenerResponse> =
+        crate::search::all(connection, &format!("{PATH}/search"), &json!({}))?;
     if json::is_requested() {
-        json::print(json!({"items": page.items}));
+        json::print(json!({"items": items}));
         return Ok(());
     }
-    output::table_of!(&page.items, |it| "ID": it.id, "TYPE": it.r#type, "EVENTS": it.event_types.join(","), "RETRIES": it.retries,
+    output::table_of!(&items, |it| "ID": it.id, "TYPE": it.r#type, "EVENTS": it.event_types.join(","), "RETRIES": it.retries,
         "PRIORITY": it.priority, "AFTER MODEL": it.after_non_global, "SOURCE": it.source);
     Ok(())
 }

@@ -24,9 +24,6 @@ use crate::CliError;
 use crate::connection::Connection;
 use crate::json::{field, key_of};
 
-/// More than the cluster variables that a topic can see.
-const CLUSTER_VARIABLES_MAX: usize = 2_000;
-
 #[derive(Deserialize)]
 struct Header {
     position: i64,
@@ -136,10 +133,8 @@ fn cluster_variables(connection: &Connection) -> Result<Vec<Vec<u8>>, CliError> 
         (ClusterVariableScope::Global, json!({"scope": "GLOBAL"})),
         (ClusterVariableScope::Tenant, json!({"tenantId": tenant})),
     ] {
-        let request = json!({"filter": filter, "page": {"limit": CLUSTER_VARIABLES_MAX}});
-        let found: Page<ClusterVariable> =
-            connection.post_body("/v2/cluster-variables/search?truncateValues=false", &request)?;
-        for item in &found.items {
+        let path = "/v2/cluster-variables/search?truncateValues=false";
+        for item in crate::search::all::<ClusterVariable>(connection, path, &json!({"filter": filter}))? {
             let mut value = Vec::new();
             json_to_message_pack(&item.value, &mut value).map_err(CliError::other)?;
             all.push(encoded(&ClusterVariableValue {
