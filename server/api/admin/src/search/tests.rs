@@ -1,3 +1,5 @@
+//! Tests of the searches on other brokers.
+
 use std::sync::Arc;
 
 use tidemill_cluster::peer_rpc::{PeerRequest, PeerRpc, ServiceId};
