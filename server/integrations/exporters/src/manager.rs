@@ -557,7 +557,7 @@ impl Exporters {
         Some(handover::files(&self.broker).ok()?.iter().map(|(_, file)| file.partition).collect())
     }
 
-    /// What the former members that are not among `members` have yet to hand over.
+    /// The dead-letter backlog of each reachable broker that was removed, including this one.
     pub fn backlogs(&self, members: &[BrokerId]) -> BTreeMap<BrokerId, Backlog> {
         let (own, mut backlogs) = (self.broker.view.broker_id(), self.broker.peers.backlogs(members));
         backlogs.extend((!members.contains(&own)).then(|| (own, self.own_backlog())));

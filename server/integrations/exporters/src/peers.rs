@@ -226,7 +226,7 @@ impl Peers {
         (statuses, counts.into_values().flatten().collect())
     }
 
-    /// What the reachable peers that were members, and are not among `members`, have yet to hand over.
+    /// Requests the dead-letter backlog of each reachable former member. `members` are the current ones.
     pub fn backlogs(&self, members: &[BrokerId]) -> BTreeMap<BrokerId, Backlog> {
         let mut removed = self.reachable();
         removed.retain(|broker| !members.contains(broker) && self.view.map().placement().has_had(*broker));

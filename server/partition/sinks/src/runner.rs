@@ -19,7 +19,7 @@ use crate::{Duty, Failure, Gap, OnLag, Setup, Sink, SinkPosition};
 
 /// How often an active log is polled. The journal caches new records in memory meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The same while a reader waits for entries that are committed, but not durable here yet.
+/// How often the log is polled while a reader waits for committed entries that are not yet durable locally.
 const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How often an idle log is polled. A waiting reader wakes the runner immediately.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
