@@ -30,11 +30,14 @@ from tests.broker.machine_limits import deny_ipv6
 from tests.broker.rest_connector import Tasks, connectors
 from tests.harness import (
     ROOT,
+    TIMEOUT_SECONDS,
     Api,
     Broker,
+    Cluster,
     Skipped,
     Suite,
     contains,
+    eventually,
     expect,
     free_port,
     require,
@@ -397,6 +400,41 @@ def command_line():
         failed = status("absent.test")
         expect(failed.returncode > 0, failed)
         contains(failed.stderr, "absent.test")
+
+
+@suite.check("a broker ends its wait for a quorum when its name is deleted, but not in an outage or if only its peers know the name")
+def deleted_name():
+    def problems(broker):
+        return broker.log_lines("does not resolve, so other brokers")
+
+    configure()
+    (ETC / "other.conf").write_text(f"nameserver {SECOND}\n")
+    names = {f"broker{number}.test": [LOCAL] for number in range(3)}
+    with (
+        NameServer(FIRST, names) as server,
+        NameServer(SECOND, names | {"broker1.test": None}),
+        Cluster(partitions=1, flags=["--stop-patience-seconds", 3600], start=False) as cluster,
+    ):
+        first, second, third = cluster.brokers
+        for name, broker in zip(names, cluster.brokers, strict=True):
+            broker.membership["--advertised-peer-addr"] = broker.membership["--peer-addr"].replace(LOCAL, name)
+        second.prefix = ["unshare", "--mount", "sh", "-c", 'mount --no-mtab --bind /etc/other.conf /etc/resolv.conf && exec "$@"', "sh"]
+        cluster.start()
+        cluster.wait_for_leaders()
+        eventually("the unknown name", lambda: problems(second))
+        third.stop()
+        cluster.wait_for_leaders([first, second])
+        for broker in (first, second):
+            broker.process.terminate()
+        eventually("the delays", lambda: first.log_lines("delaying the shutdown") and second.log_lines("delaying the shutdown"))
+        server.fault = lambda *_: "SERVFAIL"
+        eventually("the outage", lambda: problems(first))
+        server.fault, server.names = lambda *_: None, {}
+        server.queries.clear()
+        eventually("the next lookup", lambda: server.queries)
+        same([first.process.poll(), second.process.poll()], [None, None])
+        same([it.process.wait(TIMEOUT_SECONDS) for it in (first, second)], [0, 0])
+        same([len(it.log_lines("host name was deleted")) for it in (first, second)], [1, 0])
 
 
 if __name__ == "__main__":

@@ -34,28 +34,6 @@ def patience():
         first.stop()
 
 
-@suite.check("brokers do not wait for each other when their names are gone")
-def uninstalled():
-    with Cluster(partitions=1, flags=["--stop-patience-seconds", 3600], start=False) as cluster:
-        (hosts := cluster.directory / "hosts").write_text("127.0.0.1 broker.test\n")
-        (sources := cluster.directory / "nsswitch.conf").write_text("hosts: files\n")
-        (servers := cluster.directory / "resolv.conf").write_text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")
-        mounts = "".join(f"mount --bind {path} /etc/{path.name} && " for path in (hosts, sources, servers))
-        for broker in cluster.brokers:
-            broker.prefix = ["unshare", "--map-root-user", "--mount", "sh", "-c", mounts + 'exec "$@"', "sh"]
-            broker.membership["--advertised-peer-addr"] = broker.membership["--peer-addr"].replace("127.0.0.1", "broker.test")
-        cluster.start()
-        cluster.wait_until_healthy()
-        *waiting, third = cluster.brokers
-        third.stop()
-        cluster.wait_for_leaders(waiting)
-        for broker in waiting:
-            broker.process.terminate()
-        eventually("the delays", lambda: all(broker.log_lines("delaying the shutdown") for broker in waiting))
-        hosts.write_text("")
-        same([broker.process.wait(TIMEOUT_SECONDS) for broker in waiting], [0, 0])
-
-
 @suite.check("`--brokers` grows and shrinks a cluster, and can be repeated")
 def counts():
     with Cluster(initial_size=2, partitions=2, replicas=1) as cluster:

@@ -233,7 +233,7 @@ def broker_suites() -> Iterator[Step]:
     yield slow(suite("cluster/job-limits-long", "cluster.job_limits", "--kills", "50", cores=0.6))
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
     yield suite("cluster/history-settings", "cluster.history_settings", cores=0.3)
-    yield suite("cluster/orchestration", "cluster.orchestration", needs=["unshare"], cores=0.3)
+    yield suite("cluster/orchestration", "cluster.orchestration", cores=0.3)
     yield suite("cluster/self-checks", "cluster.self_checks", needs=["openssl"], cores=0.3)
     yield suite("cluster/surroundings", "cluster.surroundings", needs=["strace"], cores=0.4)
     # On a share of a core, encoding its largest page can exceed the timeout for peers.

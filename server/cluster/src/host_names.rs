@@ -2,10 +2,12 @@
 //! repeatedly, because a restarted broker may have another address.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use dns_lookup::{LookupError, LookupErrorKind};
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
@@ -68,6 +70,8 @@ impl HostNames {
 struct Failures {
     /// The number since the last success.
     count: u32,
+    /// How many of the latest ones in a row were told that the name does not exist.
+    absent_count: u32,
     next_warning_ns: u64,
 }
 
@@ -83,20 +87,29 @@ impl Failures {
     }
 }
 
+/// Unlike the standard library, it distinguishes a name that does not exist from a failure of the name server.
+fn resolve(address: &str) -> Result<Vec<SocketAddr>, LookupError> {
+    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = parts.ok_or_else(|| std::io::Error::other("it has no valid port"))?;
+    Ok(dns_lookup::lookup_host(host)?.take(ADDRESS_COUNT_MAX).map(|ip| SocketAddr::new(ip, port)).collect())
+}
+
 fn look_up(shared: &Shared, advertised: &str, view: &ClusterView) {
     let (clock, mut failures) = (Clock::system(), BTreeMap::<String, Failures>::new());
     loop {
         let host_names: Vec<String> = locked(&shared.known).keys().cloned().collect();
         for name in host_names {
             let failures = failures.entry(name.clone()).or_default();
-            match name.to_socket_addrs() {
-                Ok(found) => {
-                    let mut found: Vec<SocketAddr> = found.take(ADDRESS_COUNT_MAX).collect();
+            match resolve(&name) {
+                Ok(mut found) => {
                     found.sort_unstable();
-                    failures.count = 0;
+                    (failures.count, failures.absent_count) = (0, 0);
                     locked(&shared.known).insert(name, found);
                 }
                 Err(error) => {
+                    let is_absent = matches!(error.kind(), LookupErrorKind::NoName);
+                    failures.absent_count =
+                        if is_absent { failures.absent_count.saturating_add(1) } else { 0 };
                     if failures.add(clock.monotonic_ns()) {
                         tracing::warn!(address = %name, "cannot resolve the peer address of a broker: {error}");
                     }
@@ -112,6 +125,8 @@ fn look_up(shared: &Shared, advertised: &str, view: &ClusterView) {
         });
         view.problems().set(Problem::AdvertisedName, message);
         let known = locked(&shared.known);
+        let is_absent = failures.get(advertised).is_some_and(|it| it.absent_count >= FAILURE_COUNT_MAX);
+        view.is_name_deleted.store(is_absent && !known[advertised].is_empty(), Ordering::Release);
         let is_unknown = |known: &BTreeMap<String, Vec<SocketAddr>>| known.values().any(Vec::is_empty);
         let wait = if is_unknown(&known) { RESOLVE_INTERVAL / 10 } else { RESOLVE_INTERVAL };
         drop(shared.asked.wait_timeout(known, wait).unwrap_or_else(PoisonError::into_inner));

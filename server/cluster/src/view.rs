@@ -55,6 +55,7 @@ pub struct ClusterView {
     local_losses: Mutex<BTreeMap<PartitionId, String>>,
     /// Whether `tidemill cluster bootstrap` has reached this process.
     is_bootstrap_ordered: AtomicBool,
+    pub(crate) is_name_deleted: AtomicBool,
     map: PartitionMap,
     /// The formats that this broker writes and sends.
     level: AgreedLevel,
@@ -133,6 +134,7 @@ impl ClusterView {
             logs_ahead: Mutex::default(),
             local_losses: Mutex::default(),
             is_bootstrap_ordered: AtomicBool::new(false),
+            is_name_deleted: AtomicBool::new(false),
             level,
             catalog,
             topic_directory: Arc::new(topic_directory),
@@ -258,6 +260,11 @@ impl ClusterView {
     /// Lets a candidate that was started with `--await-bootstrap` take part in the bootstrap.
     pub fn order_bootstrap(&self) {
         self.is_bootstrap_ordered.store(true, Ordering::Release);
+    }
+
+    /// Whether the advertised host name used to resolve, and the DNS now responds that it does not exist.
+    pub fn is_name_deleted(&self) -> bool {
+        self.is_name_deleted.load(Ordering::Acquire)
     }
 
     /// Whether [`ClusterView::order_bootstrap`] was called.

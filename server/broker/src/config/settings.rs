@@ -170,7 +170,7 @@ tidemill_core::settings! {
         /// After SIGTERM, keep running for up to this many seconds while a partition needs this broker for its quorum
         ///
         /// This protects a rolling restart that does not wait for the replicas to catch up. The supervisor must allow that much
-        /// more time for the stop.
+        /// more time for the stop. The wait ends early if the broker's host name is deleted from the DNS.
         #[arg(value_name = "SECONDS", help_heading = CLUSTER, value_parser = Seconds::parse::<u32>)]
         #[serde(default, deserialize_with = "Seconds::deserialize")]
         machine stop_patience_seconds: u32 = 0,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_cluster::topology::{Health, TopologySource};
-use tidemill_cluster::{ClusterView, Problem, ViewTopology, joined};
+use tidemill_cluster::{ClusterView, ViewTopology, joined};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 
@@ -36,9 +36,7 @@ fn dependent_partitions(view: &Arc<ClusterView>) -> Vec<PartitionId> {
         });
         view.is_voting(*partition) && is_needed(&Vec::from_iter(others))
     };
-    // No replica can return to a broker whose name is gone, as when a Helm release is uninstalled.
-    let has_name = !view.problems().list().contains_key(&Problem::AdvertisedName);
-    view.map().partitions().filter(|it| has_name && depends(it)).collect()
+    view.map().partitions().filter(depends).collect()
 }
 
 /// Returns when the broker may stop, or after `patience_seconds`.
@@ -50,12 +48,11 @@ pub(super) fn wait(view: &Arc<ClusterView>, patience_seconds: u32, supervisor: &
     let deadline_ns = clock.monotonic_ns() + u64::from(patience_seconds) * 1_000_000_000;
     while let partitions @ [_, ..] = &dependent_partitions(view)[..] {
         let partitions = joined(partitions);
-        if clock.monotonic_ns() >= deadline_ns {
-            tracing::warn!(
-                partitions,
-                "--stop-patience-seconds has passed; these partitions lose their quorum"
-            );
-            return;
+        // No replica can return to a broker whose name is gone, as when a Helm release is uninstalled.
+        let deleted = view.is_name_deleted().then_some("this broker's host name was deleted");
+        let passed = (clock.monotonic_ns() >= deadline_ns).then_some("--stop-patience-seconds has passed");
+        if let Some(cause) = deleted.or(passed) {
+            return tracing::warn!(partitions, "{cause}; these partitions lose their quorum");
         }
         if !std::mem::replace(&mut is_logged, true) {
             tracing::warn!(
