@@ -29,7 +29,8 @@ use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 
 use own_certificate::OwnCertificate;
-use verifier::{ClockTime, ClusterAuthorityVerifier};
+pub use verifier::ClockTime;
+use verifier::ClusterAuthorityVerifier;
 
 /// Why the certificate files cannot be used.
 #[derive(Debug, thiserror::Error)]

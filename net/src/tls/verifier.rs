@@ -15,7 +15,7 @@ use tidemill_core::time::Clock;
 
 /// The broker's clock, for the validity of certificates.
 #[derive(Debug)]
-pub(super) struct ClockTime;
+pub struct ClockTime;
 
 impl TimeProvider for ClockTime {
     fn current_time(&self) -> Option<UnixTime> {

@@ -3,17 +3,14 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
 
 use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
-use rustls::time_provider::TimeProvider;
 use rustls::{RootCertStore, ServerConfig, ServerConnection};
 use thiserror::Error;
-use tidemill_core::time::Clock;
-use tidemill_net::tls::{TlsError, read_private_key};
+use tidemill_net::tls::{ClockTime, TlsError, read_private_key};
 use tokio_rustls::TlsAcceptor;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
@@ -60,17 +57,6 @@ pub struct EndpointTls {
 struct Configs {
     grpc: Arc<ServerConfig>,
     http: Arc<ServerConfig>,
-}
-
-/// The system clock, for checking the validity period of certificates.
-#[derive(Debug)]
-struct ClockTime;
-
-impl TimeProvider for ClockTime {
-    fn current_time(&self) -> Option<UnixTime> {
-        let ms = u64::try_from(Clock::system().wall().ms()).ok()?;
-        Some(UnixTime::since_unix_epoch(Duration::from_millis(ms)))
-    }
 }
 
 impl std::fmt::Debug for EndpointTls {

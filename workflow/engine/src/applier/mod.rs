@@ -43,12 +43,10 @@ mod job_failed;
 mod job_permit;
 mod job_policy;
 mod job_priority_updated;
-mod job_recurred;
 mod job_retries_updated;
+mod job_returned;
 mod job_scheduler;
-mod job_timed_out;
 mod job_timeout_updated;
-mod job_yielded;
 mod labels;
 mod message_correlation;
 mod message_expired;
@@ -425,13 +423,13 @@ fn job_applier(intent: JobIntent) -> Option<fn(&mut ApplierContext<'_, '_>)> {
     match intent {
         JobIntent::Created => Some(job_created::apply),
         JobIntent::Completed => Some(job_completed::apply),
-        JobIntent::TimedOut => Some(job_timed_out::apply),
+        JobIntent::TimedOut | JobIntent::RecurredAfterBackoff | JobIntent::Yielded => {
+            Some(job_returned::apply)
+        }
         JobIntent::Failed => Some(job_failed::apply),
         JobIntent::RetriesUpdated => Some(job_retries_updated::apply),
         JobIntent::Canceled => Some(job_canceled::apply),
         JobIntent::ErrorThrown => Some(job_error_thrown::apply),
-        JobIntent::RecurredAfterBackoff => Some(job_recurred::apply),
-        JobIntent::Yielded => Some(job_yielded::apply),
         JobIntent::TimeoutUpdated => Some(job_timeout_updated::apply),
         JobIntent::PriorityUpdated => Some(job_priority_updated::apply),
         JobIntent::Updated => Some(none),

@@ -1,4 +1,4 @@
-//! JOB YIELDED: a pushed job was returned and can be activated again.
+//! JOB TIMED_OUT, RECURRED_AFTER_BACKOFF and YIELDED: the job can be activated again.
 
 use tidemill_record::value::JobValue;
 
