@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use tidemill_api::Page;
 use tidemill_search::Coverage;
@@ -106,9 +107,9 @@ pub struct Arguments {
 }
 
 /// Search results.
-#[derive(Debug, Default, PartialEq)]
-struct Found {
-    items: Vec<Value>,
+#[derive(Debug, PartialEq)]
+struct Found<T = Value> {
+    items: Vec<T>,
     /// Number of matches; the API stops counting at a limit.
     total: Option<u64>,
     /// Notes on missing or incomplete data.
@@ -134,55 +135,57 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
 }
 
-/// Requests pages until the limit or the end is reached.
 fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, CliError> {
     let sort = arguments.sort.iter().map(|field| match field.strip_prefix('-') {
         Some(field) => json!({"field": field, "order": "DESC"}),
         None => json!({"field": field}),
     });
-    let sort: Vec<Value> = sort.collect();
-    let (mut found, mut after) = (Found::default(), None);
-    while found.items.len() < arguments.limit {
-        let limit = (arguments.limit - found.items.len()).min(PAGE);
-        let page = json!({"limit": limit, "after": after});
-        let request = json!({"filter": filter, "sort": sort, "page": page});
-        let Page { items, page } = arguments.connection.post_body(arguments.kind.path(), &request)?;
-        (after, found.total) = (page.end_cursor, Some(page.total_items));
-        found.limits.extend(limits(&page.coverage));
-        if items.is_empty() {
-            break;
-        }
-        found.items.extend(items);
-        if after.is_none() || (!page.has_more_total_items && found.items.len() as u64 >= page.total_items) {
-            break;
-        }
-    }
-    Ok(found)
+    let request = json!({"filter": filter, "sort": Vec::from_iter(sort)});
+    read_pages(&arguments.connection, arguments.kind.path(), request, Some(arguments.limit))
 }
 
 /// Reads all pages of a search, and warns if results are missing.
-pub fn all<T: serde::de::DeserializeOwned>(
+pub fn all<T: DeserializeOwned>(
     connection: &Connection,
     path: &str,
     request: &Value,
 ) -> Result<Vec<T>, CliError> {
-    let (mut request, mut all, mut notes) = (request.clone(), Vec::new(), BTreeSet::new());
-    loop {
+    let found = read_pages(connection, path, request.clone(), None)?;
+    found.limits.iter().for_each(|note| output::note(&format!("warning: {note}")));
+    Ok(found.items)
+}
+
+/// Requests pages until the limit or the end. Lists have no limit, and get no notes about ended instances.
+fn read_pages<T: DeserializeOwned>(
+    connection: &Connection,
+    path: &str,
+    mut request: Value,
+    limit: Option<usize>,
+) -> Result<Found<T>, CliError> {
+    let mut found = Found { items: Vec::new(), total: None, limits: BTreeSet::new() };
+    while limit.is_none_or(|limit| found.items.len() < limit) {
+        if let Some(limit) = limit {
+            request["page"]["limit"] = (limit - found.items.len()).min(PAGE).into();
+        }
         let Page { items, page } = connection.post_body(path, &request)?;
         let is_past_end = items.is_empty();
-        all.extend(items);
-        notes.extend(limits(&Coverage { history: None, ..page.coverage }));
-        if is_past_end || (!page.has_more_total_items && all.len() as u64 >= page.total_items) {
+        found.items.extend(items);
+        found.total = Some(page.total_items);
+        found.limits.extend(limits(&Coverage { history: limit.and(page.coverage.history), ..page.coverage }));
+        if is_past_end || (!page.has_more_total_items && found.items.len() as u64 >= page.total_items) {
             break;
         }
         let Some(cursor) = page.end_cursor else {
-            notes.insert(format!("only {} of {} results are used", all.len(), page.total_items));
+            found.limits.insert(format!(
+                "only {} of {} results are used",
+                found.items.len(),
+                page.total_items
+            ));
             break;
         };
         request["page"]["after"] = cursor.into();
     }
-    notes.iter().for_each(|note| output::note(&format!("warning: {note}")));
-    Ok(all)
+    Ok(found)
 }
 
 /// Returns a note for each reason why a page may be incomplete.
