@@ -229,10 +229,11 @@ impl JournalHandle {
         self.durable_index().min(self.shared.committed_index.load(Ordering::Acquire))
     }
 
-    /// Last committed index; `None` without consensus. A quorum of other replicas can commit entries that are not durable
-    /// here yet.
-    pub fn committed_index(&self) -> Option<u64> {
-        Some(self.shared.committed_index.load(Ordering::Acquire)).filter(|index| *index != u64::MAX)
+    /// Last committed index, or the last durable one without consensus. A quorum of other replicas can commit entries that
+    /// are not durable here yet.
+    pub fn committed_index(&self) -> u64 {
+        let index = self.shared.committed_index.load(Ordering::Acquire);
+        if index == u64::MAX { self.durable_index() } else { index }
     }
 
     /// Asks the owner of the log for a snapshot of entry `index` or a later one.

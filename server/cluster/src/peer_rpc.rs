@@ -114,7 +114,7 @@ pub trait PeerRequest: Serialize + DeserializeOwned {
 }
 
 /// The reason why a call has no response.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The request was not sent, or the peer did not accept it.
     #[error("the request was refused")]
@@ -124,7 +124,7 @@ pub enum CallError {
     TimedOut,
     /// The response is invalid.
     #[error("cannot decode the response: {0}")]
-    Unreadable(String),
+    Unreadable(#[source] tidemill_core::Cause),
 }
 
 /// A frame that the shard must send.
@@ -248,7 +248,7 @@ impl<R: PeerRequest> Call<'_, R> {
         let response = waited.unwrap_or_else(PoisonError::into_inner).0.remove(&self.id).flatten();
         match response.ok_or(CallError::TimedOut)? {
             bytes if bytes.is_empty() => Err(CallError::Refused),
-            bytes => R::decode_response(bytes).map_err(|error| CallError::Unreadable(error.to_string())),
+            bytes => R::decode_response(bytes).map_err(|error| CallError::Unreadable(error.into())),
         }
     }
 }
@@ -323,14 +323,17 @@ mod tests {
             client_port.on_response(&server_port.outbound.recv().unwrap().bytes);
             call.wait(LONG)
         };
-        assert_eq!(exchange(4), Err(CallError::Refused), "there is no handler yet");
+        assert!(matches!(exchange(4), Err(CallError::Refused)), "there is no handler yet");
         server.serve(2, |Double(number)| (number > 0).then_some(2 * number)).unwrap();
-        assert_eq!((exchange(4), exchange(0)), (Ok(8), Err(CallError::Refused)));
+        assert!(matches!((exchange(4), exchange(0)), (Ok(8), Err(CallError::Refused))));
 
         let call = client.call(BrokerId(1), &Double(1));
         client_port.on_send_failure(&client_port.outbound.recv().unwrap());
-        assert_eq!(call.wait(LONG), Err(CallError::Refused));
-        assert_eq!(client.call(BrokerId(1), &Double(1)).wait(Duration::ZERO), Err(CallError::TimedOut));
+        assert!(matches!(call.wait(LONG), Err(CallError::Refused)));
+        assert!(matches!(
+            client.call(BrokerId(1), &Double(1)).wait(Duration::ZERO),
+            Err(CallError::TimedOut)
+        ));
         assert!(locked(&client.calls).is_empty());
     }
 }

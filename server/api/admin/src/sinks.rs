@@ -70,7 +70,7 @@ fn dead_letters(sinks: &Arc<Exporters>, request: &AdminRequest) -> HttpResult<De
                 list.total += listing.total;
                 list.items.extend(listing.items.into_iter().map(|letter| DeadLetter { broker, letter }));
             }
-            Err(error) => list.errors.push(BrokerError { broker, error: error.0 }),
+            Err(error) => list.errors.push(BrokerError { broker, error: error.to_string() }),
         }
     }
     Ok(list)

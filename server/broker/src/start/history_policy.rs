@@ -30,6 +30,6 @@ impl PolicySource for ClusterPolicy {
 
     fn wait(&self) -> Result<Policy, Failure> {
         let settings = self.0.wait_for_history_settings();
-        settings.map(|it| policy_of(&it)).ok_or_else(|| Failure::of(HistorySettings::PENDING))
+        settings.map(|it| policy_of(&it)).ok_or_else(|| Failure::from(HistorySettings::PENDING))
     }
 }

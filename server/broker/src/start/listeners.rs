@@ -128,20 +128,8 @@ pub(super) fn open(
     view: &Arc<ClusterView>,
     wiring: Wiring,
 ) -> Result<GatewayHandle, Fatal> {
-    let Wiring {
-        gateways,
-        routes: cluster,
-        clock,
-        registry,
-        records,
-        consumers,
-        rpc,
-        peer_certificate,
-        loading,
-        backup,
-        documents,
-    } = wiring;
-    let (clock, registry) = (&clock, &registry);
+    let Wiring { gateways, records, consumers, rpc, loading, backup, .. } = wiring;
+    let (clock, registry) = (&wiring.clock, &wiring.registry);
     let map = view.map();
     let partition_count = map.distribution().partition_count();
     let mut setup = gateway_config(config, partition_count, clock);
@@ -183,7 +171,7 @@ pub(super) fn open(
     )
     .map_err(|error| no_thread("settings", &error))?;
     let client_certificate = setup.security.tls.as_ref().map(|tls| tls.watch().clone());
-    let certificates = [("client", client_certificate), ("peer", peer_certificate)];
+    let certificates = [("client", client_certificate), ("peer", wiring.peer_certificate)];
     let certificates = certificates.into_iter().filter_map(|(name, watch)| Some((name, watch?))).collect();
     let certificates = Certificates::start(certificates, view.clone(), (clock, registry))
         .map_err(|error| no_thread("expiry", &error))?;
@@ -194,7 +182,7 @@ pub(super) fn open(
             .map_err(|error| no_thread("backup", &error))?;
     }
     let mut routes = Routes::default();
-    cluster.declare(&mut routes, &consumers.exporters);
+    wiring.routes.declare(&mut routes, &consumers.exporters);
     backups::declare(&mut routes, &coordinator);
     standby::declare_if_promoted(&mut routes, config.data_dir.join(STANDBY), view, clock)
         .map_err(unusable)?;
@@ -226,7 +214,7 @@ pub(super) fn open(
             (copying, coordinator, certificates),
         ),
         records: Arc::new(records),
-        documents,
+        documents: wiring.documents,
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
         audit: audit.map_err(|error| no_thread("rpc-audit", &error))?.map(|search| search as _),
     };

@@ -23,6 +23,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_cluster::ClusterView;
+use tidemill_core::ErrorContext;
 use tidemill_core::ids::PartitionId;
 use tidemill_sinks::{Failure, Sinks};
 
@@ -232,15 +233,14 @@ impl DeadLetters {
     pub fn add_line(&self, line: &[u8]) -> Result<(), Failure> {
         let path = self.path.display();
         if fs::metadata(&self.path).is_ok_and(|file| file.len() >= self.bytes_max) {
-            return Err(Failure(format!(
+            return Err(Failure::from(format!(
                 "the dead-letter file {path} has reached {} MiB; fix the cause of the rejections, and run `tidemill sinks \
                  replay` or move the file",
                 DEAD_LETTER_BYTES_MAX >> 20
             )));
         }
         let _shared = self.appends.read().unwrap_or_else(PoisonError::into_inner);
-        append(&self.path, line)
-            .map_err(|error| Failure(format!("cannot write the dead-letter file {path}: {error}")))?;
+        append(&self.path, line).context(format_args!("cannot write the dead-letter file {path}"))?;
         self.cleaner.note(self.partition, line);
         self.count.fetch_add(1, Ordering::Relaxed);
         Ok(())
@@ -258,7 +258,7 @@ fn ignore_missing<T: Default>(result: io::Result<T>) -> io::Result<T> {
 }
 
 pub fn unusable(error: io::Error) -> Failure {
-    Failure(format!("cannot use a dead-letter file: {error}"))
+    Failure::new("cannot use a dead-letter file", error)
 }
 
 /// The file is opened for each record, so that an operator can move it at any time.

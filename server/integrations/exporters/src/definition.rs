@@ -134,11 +134,11 @@ pub struct Unusable {
 
 impl Target for Unusable {
     fn test(&self, _filter: &Filter) -> Result<String, Failure> {
-        Err(Failure(self.reason.clone()))
+        Err(Failure::from(self.reason.clone()))
     }
 
     fn open(&self, _context: Context) -> Result<Box<dyn Exporter>, Failure> {
-        Err(Failure(self.reason.clone()))
+        Err(Failure::from(self.reason.clone()))
     }
 
     fn reads_history(&self) -> bool {

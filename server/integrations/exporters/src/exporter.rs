@@ -32,7 +32,7 @@ pub trait Target: Send + Sync {
 
     /// Sends dead letters again, on any broker. Those that are not delivered must be added to the file again.
     fn replay(&self, _replay: Replay<'_>) -> Result<(), Failure> {
-        Err(Failure("this type of sink cannot replay dead letters".to_owned()))
+        Err(Failure::from("this type of sink cannot replay dead letters"))
     }
 
     /// Whether it exports finished instances from the history instead of records.

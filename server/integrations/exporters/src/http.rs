@@ -7,6 +7,7 @@ use http::Request;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::Value;
+use tidemill_core::{Cause, ErrorContext};
 use tidemill_outbound::{BlockingClient, ClientTls, HttpResponse, RequestOptions, Routing, Trust};
 use tidemill_sinks::Failure;
 use url::Url;
@@ -20,13 +21,13 @@ const EXCERPT_LENGTH: usize = 200;
 /// The certificates that a target's certificate is verified with: those in `ca_file`, or else the system's.
 pub fn trust(ca_file: Option<&Path>) -> Result<Trust, Failure> {
     let Some(path) = ca_file else { return Ok(Trust::default()) };
-    let failed =
-        |reason: &dyn std::fmt::Display| Failure(format!("cannot read ca-file {}: {reason}", path.display()));
-    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    let text = tidemill_model::encoding::decode(&bytes).map_err(|_| failed(&"it is not a PEM file"))?;
-    let roots = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let roots = roots.map_err(|error| failed(&error))?;
-    if roots.is_empty() { Err(failed(&"it contains no PEM certificate")) } else { Ok(Trust::only(roots)) }
+    let read = || -> Result<Trust, Cause> {
+        let bytes = std::fs::read(path)?;
+        let text = tidemill_model::encoding::decode(&bytes).map_err(|_| "it is not a PEM file")?;
+        let roots = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>()?;
+        if roots.is_empty() { Err("it contains no PEM certificate".into()) } else { Ok(Trust::only(roots)) }
+    };
+    read().context(format_args!("cannot read ca-file {}", path.display()))
 }
 
 /// TLS settings. `identity` has the files of a client's certificate chain and its key.
@@ -84,14 +85,11 @@ impl Endpoint {
     pub fn client(&self) -> Result<Client, Failure> {
         let url = match &self.address {
             Address::Plain(url) => url.clone(),
-            Address::Secret(secret) => secret.read().and_then(|text| parse_url(&text)).map_err(Failure)?,
+            Address::Secret(secret) => secret.read().and_then(|text| parse_url(&text))?,
         };
         let tls = ClientTls::trusting(trust(self.ca_file.as_deref())?);
         let http = BlockingClient::new(Routing::Proxied, tls);
-        Ok(Client {
-            http: http.map_err(|error| Failure(format!("cannot create an HTTP client: {error}")))?,
-            url,
-        })
+        Ok(Client { http: http.context("cannot create an HTTP client")?, url })
     }
 }
 
@@ -126,9 +124,7 @@ impl Client {
         };
         let request = Request::builder().method(method).uri(url);
         let request = headers.iter().fold(request, |it, (name, value)| it.header(*name, *value));
-        request
-            .body(body)
-            .map_err(|error| Failure(format!("cannot build a request to {}: {error}", self.origin())))
+        request.body(body).context(format_args!("cannot build a request to {}", self.origin()))
     }
 
     /// Returns the response, whatever its status is.
@@ -140,7 +136,7 @@ impl Client {
 
     /// Describes an unexpected status, for the log. The body is left out, because it may echo credentials or variables.
     pub fn failure(&self, response: &HttpResponse) -> Failure {
-        Failure(format!("{} responded with status {}", self.origin(), response.status.as_u16()))
+        Failure::from(format!("{} responded with status {}", self.origin(), response.status.as_u16()))
     }
 }
 

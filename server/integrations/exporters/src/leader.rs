@@ -76,13 +76,13 @@ impl LeaderOnly {
         let is_complete = is_own || peers.pull(&self.name, partition);
         match state.checkpoint(&self.name, partition) {
             Some(checkpoint) if checkpoint.generation == self.generation => Ok(checkpoint),
-            Some(_) => Err(Failure("the sink has been replaced".to_owned())),
+            Some(_) => Err(Failure::from("the sink has been replaced")),
             None if !is_complete => {
-                Err(Failure("a broker that may know the sink's position does not respond".to_owned()))
+                Err(Failure::from("a broker that may know the sink's position does not respond"))
             }
             None => {
                 let journal =
-                    sinks.journal(partition).ok_or_else(|| Failure("the partition has moved".to_owned()))?;
+                    sinks.journal(partition).ok_or_else(|| Failure::from("the partition has moved"))?;
                 let checkpoint = self.first_checkpoint(oldest_position(&journal), term);
                 self.store(partition, &checkpoint);
                 state.save().map_err(Failure::of)?;
@@ -158,7 +158,7 @@ impl OpenSink for LeaderOnly {
 }
 
 fn leader_changed() -> Failure {
-    Failure("this broker no longer leads the partition".to_owned())
+    Failure::from("this broker no longer leads the partition")
 }
 
 /// An exporter on one partition, during one term.
@@ -199,7 +199,7 @@ impl Sink for LeaderSink {
             .broker
             .view
             .wait_for_history_settings()
-            .ok_or_else(|| Failure::of(HistorySettings::PENDING))?;
+            .ok_or_else(|| Failure::from(HistorySettings::PENDING))?;
         self.place = batch.position();
         let rest;
         let batch = match self.checkpoint.since_ms {

@@ -574,12 +574,12 @@ impl Exporters {
         check_name(name)?;
         let writer = self.broker.dead_letters.writer(name, partition, None);
         let mut lines = lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-        lines.try_for_each(|line| writer.add_line(line)).map_err(|failure| failure.0)
+        lines.try_for_each(|line| writer.add_line(line)).map_err(|failure| failure.to_string())
     }
 
     pub(crate) fn own_dead_letters(&self, name: &str) -> Result<LetterListing, String> {
         check_name(name)?;
-        replay::list(&self.broker.dead_letters, name).map_err(|failure| failure.0)
+        replay::list(&self.broker.dead_letters, name).map_err(|failure| failure.to_string())
     }
 
     /// The dead letters of a sink on each broker, by broker id. They outlast the sink.
@@ -594,7 +594,7 @@ impl Exporters {
         let mut listings = BTreeMap::from_iter(self.broker.peers.dead_letters(name));
         listings.insert(self.broker.view.broker_id(), self.own_dead_letters(name));
         let is_known = self.is_exporter(name) || listings.values().flatten().any(|listing| listing.total > 0);
-        let listings = listings.into_iter().map(|(broker, listing)| (broker, listing.map_err(Failure)));
+        let listings = listings.into_iter().map(|(broker, listing)| (broker, listing.map_err(Failure::from)));
         is_known.then(|| listings.collect()).ok_or_else(|| unknown(name))
     }
 

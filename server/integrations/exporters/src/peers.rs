@@ -257,7 +257,7 @@ impl Peers {
                 _ => format!("the response of broker {broker} is invalid"),
             };
         }
-        Err(Failure(reason))
+        Err(Failure::from(reason))
     }
 
     /// The erasures after an entry, from each other replica of the partition that responds.
@@ -320,7 +320,7 @@ impl Peers {
                     let reason = format!(
                         "the next records are not in this replica's log, and broker {broker} is unavailable"
                     );
-                    failure = Some(Failure(format!("{reason}: {error}")));
+                    failure = Some(Failure::new(reason, error));
                 }
             }
         }
@@ -341,11 +341,9 @@ impl Peers {
             let response =
                 self.call(broker, &Request::Read { partition, place, last, offset: bytes.len() })?;
             let Response::Chunk { end, length, base64 } = response else { return Ok(None) };
-            STANDARD
-                .decode_vec(&base64, &mut bytes)
-                .map_err(|error| CallError::Unreadable(error.to_string()))?;
+            STANDARD.decode_vec(&base64, &mut bytes).map_err(|error| CallError::Unreadable(error.into()))?;
             if *last.get_or_insert(end.index) != end.index || (base64.is_empty() && bytes.len() != length) {
-                return Err(CallError::Unreadable("the batch changed while it was read".to_owned()));
+                return Err(CallError::Unreadable("the batch changed while it was read".into()));
             }
             if bytes.len() == length {
                 return Ok(Some(Batch::new(bytes, end)));

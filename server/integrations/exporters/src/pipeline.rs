@@ -3,6 +3,7 @@
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 
+use tidemill_core::ErrorContext;
 use tidemill_sinks::Failure;
 
 /// Writes one batch at a time, in order. After an error it must be dropped.
@@ -24,7 +25,7 @@ impl<B: Default + Send + 'static> Pipeline<B> {
             }
         };
         let thread = thread::Builder::new().name("sink-writer".to_owned()).spawn(run);
-        let thread = thread.map_err(|error| Failure(format!("cannot start a thread: {error}")))?;
+        let thread = thread.context("cannot start a thread")?;
         Ok(Self { thread: Some((batches, thread)), results, is_writing: false })
     }
 
@@ -47,7 +48,7 @@ impl<B: Default + Send + 'static> Pipeline<B> {
 }
 
 fn panicked() -> Failure {
-    Failure("the sink's writer thread has panicked".to_owned())
+    Failure::from("the sink's writer thread has panicked")
 }
 
 impl<B> Drop for Pipeline<B> {
@@ -72,12 +73,12 @@ mod tests {
         let (written, log) = channel();
         let mut pipeline = Pipeline::start(move |batch: &u32| {
             written.send(*batch).unwrap();
-            if *batch == 2 { Err(Failure("refused".to_owned())) } else { Ok(()) }
+            if *batch == 2 { Err(Failure::from("refused")) } else { Ok(()) }
         })
         .unwrap();
         assert_eq!(pipeline.submit(1).unwrap(), 0);
         assert_eq!(pipeline.submit(2).unwrap(), 1);
-        assert_eq!(pipeline.submit(3).unwrap_err().0, "refused");
+        assert_eq!(pipeline.submit(3).unwrap_err().to_string(), "refused");
         drop(pipeline);
         assert_eq!(Vec::from_iter(log), [1, 2]);
     }
@@ -101,6 +102,6 @@ mod tests {
     fn a_panic_of_the_writer_is_a_failure() {
         let mut pipeline = Pipeline::start(|_: &u32| panic!("a bug in a writer")).unwrap();
         pipeline.submit(1).unwrap();
-        assert_eq!(pipeline.wait().unwrap_err().0, panicked().0);
+        assert_eq!(pipeline.wait().unwrap_err().to_string(), panicked().to_string());
     }
 }

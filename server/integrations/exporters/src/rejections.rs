@@ -27,7 +27,7 @@ impl From<Failure> for WriteError {
 pub type Rejection = (usize, String);
 
 fn target_at_fault(evidence: &str) -> Failure {
-    Failure(format!(
+    Failure::from(format!(
         "{evidence}; repair the target, or set check-target = false if the records really are invalid"
     ))
 }
@@ -92,7 +92,7 @@ pub fn write_splitting<T>(
             Err(WriteError::Rejected(reason)) if is_checked => rejections.push((range.start, reason)),
             Err(WriteError::Rejected(_)) => match write(&[]) {
                 Ok(_) => writes.push((range, true)),
-                Err(WriteError::Unavailable(failure)) => return Err(target_at_fault(&failure.0)),
+                Err(WriteError::Unavailable(failure)) => return Err(target_at_fault(&failure.to_string())),
                 Err(WriteError::Rejected(_)) => {
                     return Err(target_at_fault("the target rejects even an empty request"));
                 }

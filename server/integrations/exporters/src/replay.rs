@@ -92,7 +92,7 @@ pub fn list(store: &DeadLetterStore, sink: &str) -> Result<LetterListing, Failur
 /// Sends dead letters to the sink's target for a few seconds. The first step decides which ones belong to the replay.
 pub fn step(sink: &LeaderOnly, is_first: bool) -> ReplayStep {
     let mut step = ReplayStep::default();
-    let error = replay_files(sink, is_first, &mut step).err().map(|failure| failure.0);
+    let error = replay_files(sink, is_first, &mut step).err().map(|failure| failure.to_string());
     ReplayStep { error, ..step }
 }
 

@@ -5,7 +5,7 @@ use tidemill_core::ids::PartitionId;
 use crate::{Failure, UnknownSink};
 
 /// Why a sink was not removed completely.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum RemoveError {
     /// There is no sink of that name.
     #[error(transparent)]
@@ -15,5 +15,5 @@ pub enum RemoveError {
     Refused(Failure),
     /// The sink was detached, but its data of this partition remains.
     #[error("partition {0}: {1}")]
-    Storage(PartitionId, Failure),
+    Storage(PartitionId, #[source] Failure),
 }

@@ -266,8 +266,7 @@ impl Sinks {
                 .iter()
                 .filter(|runner| *runner.sink == *name && partitions.contains(&runner.partition));
             // Followers can commit a command before it is durable, and thus readable, on the leader.
-            let committed = |it: &JournalHandle| it.committed_index().unwrap_or_else(|| it.readable_index());
-            selected.map(|it| (it.partition, committed(&it.journal), Arc::clone(&it.control))).collect()
+            selected.map(|it| (it.partition, it.journal.committed_index(), Arc::clone(&it.control))).collect()
         };
         let end_ns = self.0.clock.monotonic_ns() + timeout.as_nanos() as u64;
         for (_, index, control) in &targets {

@@ -172,7 +172,7 @@ impl SinkRunner {
         let had_progress = self.session.as_ref().is_some_and(Session::has_progress);
         let failure = match catch_unwind(AssertUnwindSafe(|| self.try_turn())) {
             Ok(Ok(delay)) => return delay,
-            Ok(Err(failure)) => failure.0,
+            Ok(Err(failure)) => failure.to_string(),
             Err(_) => "the sink panicked; see the broker's log".to_owned(),
         };
         self.session = None;

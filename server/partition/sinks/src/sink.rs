@@ -3,23 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use thiserror::Error;
+use tidemill_core::ContextError;
 use tidemill_core::ids::PartitionId;
 use tidemill_journal::JournalHandle;
 
 use crate::{BackfillSource, Batch, Gap, SinkPosition};
 
 /// An error of a sink. The operation is retried with exponential backoff.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("{0}")]
-pub struct Failure(pub String);
-
-impl Failure {
-    /// A failure with the text of an error.
-    pub fn of(error: impl std::fmt::Display) -> Self {
-        Self(error.to_string())
-    }
-}
+pub type Failure = ContextError;
 
 /// Consumes the records of one partition.
 ///

@@ -34,7 +34,7 @@ impl OpenSink for Cluster {
     }
 
     fn fetch(&self, _partition: PartitionId, place: SinkPosition) -> Result<Option<Batch>, Failure> {
-        let peer = self.peer.lock().unwrap().clone().ok_or(Failure::of("the peer is unavailable"))?;
+        let peer = self.peer.lock().unwrap().clone().ok_or(Failure::from("the peer is unavailable"))?;
         Ok(read_batch(&peer, place, Some(place.index + 10)))
     }
 
@@ -296,7 +296,7 @@ impl OpenSink for Copier {
     }
 
     fn check_removal(&self) -> Result<(), Failure> {
-        Err(Failure::of("it must stay"))
+        Err(Failure::from("it must stay"))
     }
 
     fn remove(&self, _partition: PartitionId) -> Result<(), Failure> {
@@ -334,7 +334,7 @@ fn a_journal_sink_decides_its_position_and_gets_one_last_call_even_while_it_fail
     assert!(log.compact() > 0 && log.handle().first_index() <= 51 && status().lag_records == 100);
     assert_eq!(sinks.remove("a").unwrap_err().to_string(), "it must stay");
 
-    copied.lock().unwrap().result = Err(Failure::of("the store is unavailable"));
+    copied.lock().unwrap().result = Err(Failure::from("the store is unavailable"));
     until("it fails", || status().errors > 0);
     sinks.stop();
     assert_eq!(copied.lock().unwrap().last_call_count, 1);

@@ -50,7 +50,7 @@ impl Target {
         }
         self.failures.store(left - 1, Ordering::Release);
         assert!(left > 1, "the last failure is a panic");
-        Err(Failure("the target is unavailable".into()))
+        Err(Failure::from("the target is unavailable"))
     }
 }
 

@@ -143,12 +143,12 @@ impl Cleaner {
     /// Applies the current masks, and all erasures that were committed in a topic before the call. Returns `false` if it
     /// needs more time. The caller must hold [`Self::exclude`].
     pub fn catch_up(&self, broker: &Broker, topic: &Topic, end_ns: u64) -> Result<bool, Failure> {
-        self.view.wait_for_history_settings().ok_or_else(|| Failure::of(HistorySettings::PENDING))?;
+        self.view.wait_for_history_settings().ok_or_else(|| Failure::from(HistorySettings::PENDING))?;
         let clean = || self.clean(&broker.dead_letters).map_err(unusable);
         clean()?;
         for partition in self.partitions().into_iter().filter(|partition| topic.contains(*partition)) {
             // After a restart, entries are durable before they are known to be committed. On a slow disk, it is the reverse.
-            let end_of = |it: JournalHandle| it.durable_index().max(it.committed_index().unwrap_or(0));
+            let end_of = |it: JournalHandle| it.durable_index().max(it.committed_index());
             let end = || self.sinks.journal(partition).map_or(0, end_of);
             let (last, wait_end_ns) = (end(), broker.clock.monotonic_ns() + WAIT_TIME.as_nanos() as u64);
             let index = || locked(&self.state).cursors.get(&partition).map_or(u64::MAX, |it| it.index);
@@ -160,7 +160,7 @@ impl Cleaner {
                     Some(false) if index() >= last.min(end()) => break,
                     _ if broker.clock.monotonic_ns() < wait_end_ns => std::thread::sleep(POLL_INTERVAL),
                     _ => {
-                        return Err(Failure(format!(
+                        return Err(Failure::from(format!(
                             "cannot check partition {partition} for deletions, because it is unavailable"
                         )));
                     }

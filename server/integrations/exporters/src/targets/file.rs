@@ -53,7 +53,7 @@ pub(crate) fn build(settings: Value, environment: &Environment) -> Result<Arc<dy
 
 impl Files {
     fn failure(&self, error: io::Error) -> Failure {
-        Failure(format!("cannot write to {}: {error}", self.path.display()))
+        Failure::new(format_args!("cannot write to {}", self.path.display()), error)
     }
 
     /// The files may share a disk with the broker's log, which must not be starved.
@@ -81,7 +81,7 @@ impl Target for Files {
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
         let appender = Appender::open(self, context.partition, context.stream_id)
             .map_err(|error| self.failure(error))?;
-        DocumentExporter::open(context, appender, BatchSize::new(usize::MAX, Size(4 << 20)).map_err(Failure)?)
+        DocumentExporter::open(context, appender, BatchSize::new(usize::MAX, Size(4 << 20))?)
     }
 }
 

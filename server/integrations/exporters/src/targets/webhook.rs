@@ -97,11 +97,12 @@ struct Sender {
 fn signing_keys(secret: &Secret) -> Result<Vec<hmac::Key>, Failure> {
     let key = |text: &str| {
         let bytes = STANDARD.decode(text.trim_start_matches("whsec_"));
-        let bytes = bytes
-            .map_err(|_| Failure(format!("{secret} must contain whsec_ followed by a key in Base64")))?;
+        let bytes = bytes.map_err(|_| {
+            Failure::from(format!("{secret} must contain whsec_ followed by a key in Base64"))
+        })?;
         Ok(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
     };
-    secret.read().map_err(Failure)?.split_whitespace().map(key).collect()
+    secret.read()?.split_whitespace().map(key).collect()
 }
 
 impl Sender {
@@ -139,8 +140,7 @@ impl Sender {
         let keys = self.webhook.secret.as_ref().map(signing_keys).transpose()?.unwrap_or_default();
         let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
         let signatures = keys.iter().map(sign).collect::<Vec<_>>().join(" ");
-        let authorization =
-            self.webhook.authorization.as_ref().map(Secret::read).transpose().map_err(Failure)?;
+        let authorization = self.webhook.authorization.as_ref().map(Secret::read).transpose()?;
         let mut headers =
             vec![("content-type", "application/json"), ("webhook-id", id), ("webhook-timestamp", &seconds)];
         headers.extend((!signatures.is_empty()).then_some(("webhook-signature", signatures.as_str())));
@@ -174,8 +174,8 @@ impl Writer for Sender {
             }
             400 | 413 | 422 => return Err(WriteError::Rejected(excerpt(&response))),
             410 => {
-                failure.0 +=
-                    "; no more requests are sent until `tidemill sinks test` succeeds on this broker";
+                let advice = "no more requests are sent until `tidemill sinks test` succeeds on this broker";
+                failure = format!("{failure}; {advice}").into();
                 Some(i64::MAX)
             }
             _ => retry_at_ms(&response, now_ms()),
@@ -192,7 +192,7 @@ impl Writer for Sender {
         let accepted = locked(&self.webhook.last_accepted).clone();
         match accepted {
             Some((header, json)) if self.write(&[Document { header, json: &json }]).is_ok() => Ok(()),
-            _ => Err(Failure(format!("{failure}, even for a test message"))),
+            _ => Err(Failure::worded(failure, |it| format!("{it}, even for a test message"))),
         }
     }
 }

@@ -58,11 +58,11 @@ pub struct EndedReader {
 }
 
 fn not_ready() -> Failure {
-    Failure("waiting for the history of the partition to become available".to_owned())
+    Failure::from("waiting for the history of the partition to become available")
 }
 
 fn failure(error: rusqlite::Error) -> Failure {
-    Failure(format!("cannot read the history: {error}"))
+    Failure::new("cannot read the history", error)
 }
 
 /// Removes the rows of requesters, which an external store would present as items of batch operations.

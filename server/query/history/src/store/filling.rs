@@ -21,9 +21,9 @@ use crate::tables::*;
 impl Store {
     /// Takes the state as of the last delivered entry.
     pub(super) fn fill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
-        self.write().map_err(|error| self.failed(&error))?;
+        self.write().map_err(|error| self.failed(error))?;
         let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
-        let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
+        let known = self.forget_unsure(unsure).map_err(|error| self.failed(error))?;
         let mut deployed = Vec::new();
         let mut failed = None;
         state.deployed(&mut |record| self.take_one(record, &mut deployed, &mut failed));
@@ -40,12 +40,12 @@ impl Store {
                 }
             })?;
             if let Some(error) = failed.take() {
-                return Err(self.failed(&error));
+                return Err(self.failed(error));
             }
             count += u64::from(!is_known);
-            self.limit_memory().map_err(|error| self.failed(&error))?;
+            self.limit_memory().map_err(|error| self.failed(error))?;
         }
-        self.end_gap(&deployed).map_err(|error| self.failed(&error))?;
+        self.end_gap(&deployed).map_err(|error| self.failed(error))?;
         tracing::info!(
             partition = self.partition.get(),
             instances = count,

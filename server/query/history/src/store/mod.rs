@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
+use tidemill_core::ErrorContext;
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{Capability, Level};
@@ -119,7 +120,7 @@ impl Store {
             }
             opened => opened,
         }
-        .map_err(|error| Failure(format!("cannot open the history: {error}")))
+        .context("cannot open the history")
     }
 
     fn try_open(partition: PartitionId, history: &History, gate: &Arc<Gate>) -> rusqlite::Result<Self> {
@@ -198,11 +199,11 @@ impl Store {
 
     /// Converts an error. After corruption, the store checks its files when it is opened again. This includes the
     /// databases even if a segment is suspected, because the work on a segment also reads them.
-    fn failed(&self, error: &rusqlite::Error) -> Failure {
-        if is_corruption(error) {
+    fn failed(&self, error: rusqlite::Error) -> Failure {
+        if is_corruption(&error) {
             self.gate.suspect();
         }
-        Failure(format!("cannot write the history: {error}"))
+        Failure::new("cannot write the history", error)
     }
 
     /// Applies the draft, and publishes everything.
@@ -280,7 +281,7 @@ impl Store {
     /// Must precede the projection of records, because a value that was stored without its mask would stay.
     fn apply_policy(&mut self) -> Result<(), Failure> {
         let policy = self.history.confirmed_policy()?;
-        let mode = policy.mode.ok_or_else(|| Failure::of("the history was turned off"))?;
+        let mode = policy.mode.ok_or_else(|| Failure::from("the history was turned off"))?;
         if self.marks.place().index == 0 && [0, UNKNOWN].contains(&self.marks.archive_from) {
             self.marks.only_policy = policy.fingerprint();
         } else {
@@ -377,19 +378,19 @@ impl Sink for Store {
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
         self.apply_policy()?;
-        self.project(batch).and_then(|()| self.limit_memory()).map_err(|error| self.failed(&error))
+        self.project(batch).and_then(|()| self.limit_memory()).map_err(|error| self.failed(error))
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        self.write_everything().map_err(|error| self.failed(&error))
+        self.write_everything().map_err(|error| self.failed(error))
     }
 
     fn publish(&mut self) -> Result<(), Failure> {
-        self.write().map_err(|error| self.failed(&error))
+        self.write().map_err(|error| self.failed(error))
     }
 
     fn maintain(&mut self) -> Result<bool, Failure> {
-        self.step().map_err(|error| self.failed(&error))
+        self.step().map_err(|error| self.failed(error))
     }
 
     fn needs_flush(&self) -> bool {
@@ -412,7 +413,7 @@ impl Sink for Store {
     }
 
     fn restart(&mut self) -> Result<(), Failure> {
-        self.reset().map_err(|error| self.failed(&error))?;
+        self.reset().map_err(|error| self.failed(error))?;
         // The other log may be shorter.
         self.gate.published_position.store(0, Ordering::Relaxed);
         self.publish()
@@ -440,7 +441,7 @@ impl Sink for Store {
             tracing::warn!(partition = self.partition.get(), "rebuilding the history from the log");
             self.marks.sampled_until = sampled_until;
             if let Err(error) = self.reset() {
-                tracing::warn!(partition = self.partition.get(), "{}", self.failed(&error));
+                tracing::warn!(partition = self.partition.get(), "{}", self.failed(error));
             }
             return true;
         }

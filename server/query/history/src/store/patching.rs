@@ -33,7 +33,7 @@ impl Store {
                     Ok(segments) => {
                         tracing::info!(partition, "copied lost segments of the history from {replica}");
                         if let Err(error) = self.fill_holes(segments) {
-                            tracing::warn!(partition, "{}", self.failed(&error));
+                            tracing::warn!(partition, "{}", self.failed(error));
                         }
                         return true;
                     }

@@ -159,7 +159,7 @@ impl Archiver {
         // After a failure the listing may be wrong, so it is dropped.
         let listing = listing.and_then(|listing| work(session, &listing).map(|()| listing));
         session.listing = Some(listing.map_err(|error| {
-            let failure = Failure(format!("cannot archive the log to the backup store: {error}"));
+            let failure = Failure::new("cannot archive the log to the backup store", error);
             tracing::warn!("{failure}; retrying");
             // The runner may be up to two rounds late with its retry.
             let previous = session.failure.take().filter(|(_, retry, _)| round <= retry + 2);
@@ -405,7 +405,7 @@ impl JournalSink for Upload {
         }
         // In this order: the log up to `committed` has everything that was acknowledged before `covered_ms`.
         let covered_ms = archiver.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
-        let committed = self.journal.committed_index().unwrap_or_else(|| self.journal.readable_index());
+        let committed = self.journal.committed_index();
         let oldest_round = if self.stream.is_some() { 0 } else { round };
         let mut session = locked(&archiver.session);
         session.failure.take_if(|_| is_last);

@@ -13,8 +13,10 @@ use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader};
 use kafka_protocol::protocol::{Decodable, Encodable};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
+use tidemill_core::ErrorContext;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
+use tidemill_sinks::Failure;
 
 use super::messages::{Call, is_well_formed};
 use super::sasl::Login;
@@ -85,11 +87,10 @@ pub struct Tls {
 }
 
 impl Tls {
-    fn session(&self, host: &str) -> Result<ClientConnection, String> {
-        let tls =
-            client_tls(trust(self.ca_file.as_deref()).map_err(|failure| failure.0)?, self.identity.as_ref())?;
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
-        ClientConnection::new(tls.config(), name).map_err(|error| error.to_string())
+    fn session(&self, host: &str) -> Result<ClientConnection, Failure> {
+        let tls = client_tls(trust(self.ca_file.as_deref())?, self.identity.as_ref())?;
+        let name = ServerName::try_from(host.to_owned()).map_err(Failure::of)?;
+        ClientConnection::new(tls.config(), name).map_err(Failure::of)
     }
 }
 
@@ -118,7 +119,7 @@ impl Connector {
     }
 
     /// Sends a request to the first known server that responds to it.
-    pub(crate) fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, String> {
+    pub(crate) fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, Failure> {
         let (servers, mut errors) = (locked(&self.known).clone(), Vec::new());
         for server in servers {
             match self.connect(&server).and_then(|mut connection| connection.call(request)) {
@@ -126,28 +127,28 @@ impl Connector {
                     locked(&self.known).sort_by_key(|address| *address != server);
                     return Ok(response);
                 }
-                Err(error) => errors.push(error),
+                Err(error) => errors.push(error.to_string()),
             }
         }
-        Err(errors.join("; "))
+        Err(errors.join("; ").into())
     }
 
-    pub(crate) fn connect(&self, address: &Address) -> Result<Connection, String> {
-        let connect = || {
+    pub(crate) fn connect(&self, address: &Address) -> Result<Connection, Failure> {
+        let connect = || -> Result<_, Failure> {
             let tls = self.tls.as_ref().map(|tls| tls.session(&address.host)).transpose()?;
-            let stream = address.connect().map_err(|error| error.to_string())?;
+            let stream = address.connect().map_err(Failure::of)?;
             let mut socket = Socket { stream, clock: self.clock.clone(), deadline_ns: 0 };
             socket.set_timeout(CONNECT_TIMEOUT);
             let mut connection =
                 Connection { address: address.clone(), socket, tls, versions: None, correlation_id: 0 };
-            let versions = connection
-                .exchange(&ApiVersionsRequest::default())
-                .map_err(|error| format!("{error} (check the port and the TLS settings)"))?;
+            let versions = connection.exchange(&ApiVersionsRequest::default()).map_err(|error| {
+                Failure::worded(error, |it| format!("{it} (check the port and the TLS settings)"))
+            })?;
             connection.versions = Some(versions.api_keys);
             self.login.iter().try_for_each(|login| login.authenticate(&mut connection))?;
             Ok(connection)
         };
-        connect().map_err(|error: String| format!("cannot connect to {address}: {error}"))
+        connect().context(format_args!("cannot connect to {address}"))
     }
 
     /// Whether connections authenticate with SASL.
@@ -211,19 +212,18 @@ pub struct Connection {
 
 impl Connection {
     /// Sends a request, and waits for the response.
-    pub(crate) fn call<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
+    pub(crate) fn call<R: Call>(&mut self, request: &R) -> Result<R::Response, Failure> {
         self.socket.set_timeout(REQUEST_TIMEOUT);
-        self.exchange(request)
-            .map_err(|error| format!("the {} request to {} failed: {error}", R::NAME, self.address))
+        self.exchange(request).context(format_args!("the {} request to {} failed", R::NAME, self.address))
     }
 
     /// Like [`Self::call`], but within the current deadline.
-    pub(crate) fn exchange<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
+    pub(crate) fn exchange<R: Call>(&mut self, request: &R) -> Result<R::Response, Failure> {
         let matches = |api: &ApiVersion| {
             api.api_key == R::KEY && (api.min_version..=api.max_version).contains(&R::VERSION)
         };
         if self.versions.as_ref().is_some_and(|versions| !versions.iter().any(matches)) {
-            return Err(format!("the server does not support version {} of {}", R::VERSION, R::NAME));
+            return Err(format!("the server does not support version {} of {}", R::VERSION, R::NAME).into());
         }
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let frame = encode(request, self.correlation_id)?;
@@ -232,20 +232,20 @@ impl Connection {
             None => round_trip(&mut self.socket, &frame),
         };
         let response = response.map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => "the server did not respond in time".to_owned(),
-            ErrorKind::UnexpectedEof => "the server closed the connection".to_owned(),
-            _ => error.to_string(),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => "the server did not respond in time".into(),
+            ErrorKind::UnexpectedEof => "the server closed the connection".into(),
+            _ => Failure::of(error),
         })?;
         let body = response
             .strip_prefix(&self.correlation_id.to_be_bytes())
             .filter(|body| is_well_formed::<R>(body));
         body.and_then(|body| R::Response::decode(&mut response.slice_ref(body), R::VERSION).ok())
-            .ok_or_else(|| invalid_response().to_string())
+            .ok_or_else(|| Failure::of(invalid_response()))
     }
 }
 
 /// Encodes a request with its length and header.
-fn encode<R: Call>(request: &R, correlation_id: i32) -> Result<Vec<u8>, String> {
+fn encode<R: Call>(request: &R, correlation_id: i32) -> Result<Vec<u8>, Failure> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(R::VERSION)
@@ -259,7 +259,7 @@ fn encode<R: Call>(request: &R, correlation_id: i32) -> Result<Vec<u8>, String> 
         header.encode(&mut frame, header_version)?;
         request.encode(&mut frame, R::VERSION).map(|()| frame)
     });
-    frame.map_err(|error| error.to_string())
+    frame.map_err(Failure::of)
 }
 
 fn invalid_response() -> io::Error {

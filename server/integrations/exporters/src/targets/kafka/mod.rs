@@ -252,7 +252,6 @@ pub(crate) fn build(
 impl Target for Kafka {
     fn test(&self, filter: &Filter) -> Result<String, Failure> {
         producer::test(&self.0, filter.clone().value_types_or([ValueType::ProcessInstance].into_iter()))
-            .map_err(Failure)
     }
 
     fn replay(&self, replay: Replay<'_>) -> Result<(), Failure> {

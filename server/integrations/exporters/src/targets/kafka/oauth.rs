@@ -5,10 +5,12 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use tidemill_core::ErrorContext;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_identity::oidc::HttpClient;
 use tidemill_outbound::{ClientTls, Trust};
+use tidemill_sinks::Failure;
 
 use crate::access::Secret;
 use crate::http::trust;
@@ -62,9 +64,9 @@ impl Bearer {
         Ok(Self { source, extensions, cached: Mutex::default(), clock })
     }
 
-    fn token(&self) -> Result<String, String> {
+    fn token(&self) -> Result<String, Failure> {
         let (url, id, secret, scope, ca_file) = match &self.source {
-            TokenSource::Secret(secret) => return secret.read(),
+            TokenSource::Secret(secret) => return Ok(secret.read()?),
             TokenSource::Provider { url, client_id, client_secret, scope, ca_file } => {
                 (url, client_id, client_secret, scope, ca_file)
             }
@@ -73,12 +75,10 @@ impl Bearer {
         if let Some((token, _)) = cached.as_ref().filter(|(_, until_ns)| now_ns < *until_ns) {
             return Ok(token.clone());
         }
-        let tls = ClientTls::trusting(Trust::also(
-            trust(ca_file.as_deref()).map_err(|failure| failure.0)?.certificates,
-        ));
-        let http = HttpClient::new(tls, TOKEN_TIMEOUT).map_err(|error| error.to_string())?;
+        let tls = ClientTls::trusting(Trust::also(trust(ca_file.as_deref())?.certificates));
+        let http = HttpClient::new(tls, TOKEN_TIMEOUT).map_err(Failure::of)?;
         let tokens = http.client_credentials(url, (id, &secret.read()?), scope.as_deref());
-        let tokens = tokens.map_err(|error| format!("cannot get an access token: {error}"))?;
+        let tokens = tokens.context("cannot get an access token")?;
         *cached = Some((tokens.access.clone(), now_ns + tokens.lifetime.as_nanos() as u64 / 2));
         Ok(tokens.access)
     }
@@ -86,8 +86,8 @@ impl Bearer {
     /// `send` returns the server's response to a message.
     pub(crate) fn authenticate(
         &self,
-        send: impl FnOnce(String) -> Result<String, String>,
-    ) -> Result<(), String> {
+        send: impl FnOnce(String) -> Result<String, Failure>,
+    ) -> Result<(), Failure> {
         let token = Some(self.token()?)
             .filter(|token| is_printable(token))
             .ok_or("the access token is not one line of ASCII")?;

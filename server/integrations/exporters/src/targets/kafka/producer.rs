@@ -43,8 +43,8 @@ const RECORD_OVERHEAD_BYTES: usize = 96;
 /// Why an attempt failed.
 enum Error {
     /// An immediate retry with new metadata may succeed.
-    Transient(String),
-    Unavailable(String),
+    Transient(Failure),
+    Unavailable(Failure),
     /// Kafka refused the content of a batch.
     Rejected(String),
 }
@@ -58,14 +58,18 @@ impl Error {
             ResponseError::MessageTooLarge
             | ResponseError::RecordListTooLarge
             | ResponseError::InvalidRecord => Self::Rejected(message),
-            _ if error.is_retriable() => Self::Transient(message),
-            _ => Self::Unavailable(message),
+            _ if error.is_retriable() => Self::Transient(message.into()),
+            _ => Self::Unavailable(message.into()),
         })
     }
+}
 
-    fn into_message(self) -> String {
-        let (Self::Transient(message) | Self::Unavailable(message) | Self::Rejected(message)) = self;
-        message
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Transient(failure) | Error::Unavailable(failure) => failure,
+            Error::Rejected(reason) => reason.into(),
+        }
     }
 }
 
@@ -101,9 +105,9 @@ fn metadata(settings: &Settings, topics: &[&str]) -> Result<MetadataResponse, Er
         MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
     let metadata = settings.connector.bootstrap(&request).map_err(|error| {
         // A listener that requires SASL closes the connection at the first request without it.
-        let may_need_login =
-            !settings.connector.has_login() && error.ends_with("the server closed the connection");
-        Error::Unavailable(if may_need_login { format!("{error} (it may require SASL)") } else { error })
+        let is_closed = error.to_string().ends_with("the server closed the connection");
+        let advice = if is_closed && !settings.connector.has_login() { " (it may require SASL)" } else { "" };
+        Error::Unavailable(Failure::worded(error, |it| format!("{it}{advice}")))
     })?;
     settings
         .connector
@@ -129,9 +133,9 @@ fn find_topic<'a>(
             Error::check(topic.error_code, || format!("look up the topic {name}")).map(|()| Some(topic))
         }
         None if settings.new_topics.is_some() => Ok(None),
-        None => {
-            Err(Error::Unavailable(format!("the topic {name} does not exist, and create-topics is false")))
-        }
+        None => Err(Error::Unavailable(
+            format!("the topic {name} does not exist, and create-topics is false").into(),
+        )),
     }
 }
 
@@ -153,7 +157,7 @@ fn create_topics(
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_validate_only(is_dry_run);
     let controller = broker_address(metadata, metadata.controller_id)
-        .ok_or_else(|| Error::Transient("the Kafka cluster has no controller".to_owned()))?;
+        .ok_or_else(|| Error::Transient("the Kafka cluster has no controller".into()))?;
     let response =
         settings.connector.connect(&controller).and_then(|mut connection| connection.call(&request));
     for topic in response.map_err(Error::Transient)?.topics {
@@ -167,29 +171,26 @@ fn create_topics(
 
 /// Connects to each broker at its advertised address, which may differ from the bootstrap servers, and checks that the
 /// topics for these types exist or can be created. Nothing is written.
-pub(crate) fn test(settings: &Settings, value_types: &[ValueType]) -> Result<String, String> {
+pub(crate) fn test(settings: &Settings, value_types: &[ValueType]) -> Result<String, Failure> {
     let names: BTreeSet<String> =
         value_types.iter().map(|value_type| settings.topics.name(*value_type)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let (metadata, mut missing) = (metadata(settings, &names).map_err(Error::into_message)?, Vec::new());
+    let (metadata, mut missing) = (metadata(settings, &names)?, Vec::new());
     for name in names {
-        missing.extend(
-            find_topic(settings, &metadata, name).map_err(Error::into_message)?.is_none().then_some(name),
-        );
+        missing.extend(find_topic(settings, &metadata, name)?.is_none().then_some(name));
     }
     let mut brokers = Vec::new();
     for address in metadata.brokers.iter().filter_map(|broker| broker_address(&metadata, broker.node_id)) {
-        settings
-            .connector
-            .connect(&address)
-            .map_err(|error| format!("{error} (this is a broker's advertised address)"))?;
+        settings.connector.connect(&address).map_err(|error| {
+            Failure::worded(error, |it| format!("{it} (this is a broker's advertised address)"))
+        })?;
         brokers.push(address.to_string());
     }
     if brokers.is_empty() {
-        return Err("the Kafka cluster has no active broker".to_owned());
+        return Err("the Kafka cluster has no active broker".into());
     }
     if !missing.is_empty() {
-        create_topics(settings, &metadata, &missing, true).map_err(Error::into_message)?;
+        create_topics(settings, &metadata, &missing, true)?;
     }
     Ok(format!("connected to Kafka at {}", brokers.join(", ")))
 }
@@ -257,15 +258,16 @@ impl Producer {
                 .unwrap_or_default() as i32;
             let partition = topic.partitions.iter().find(|partition| partition.partition_index == index);
             let leader = partition.and_then(|partition| broker_address(&metadata, partition.leader_id));
-            let leader = leader
-                .ok_or_else(|| Error::Transient(format!("partition {index} of {name} has no leader")))?;
+            let leader = leader.ok_or_else(|| {
+                Error::Transient(format!("partition {index} of {name} has no leader").into())
+            })?;
             self.routes.insert(name.to_owned(), Route { partition: index, leader });
         }
         if missing.is_empty() {
             return Ok(());
         }
         create_topics(&self.settings, &metadata, &missing, false)?;
-        Err(Error::Transient(format!("the new topic {} is not available yet", missing[0])))
+        Err(Error::Transient(format!("the new topic {} is not available yet", missing[0]).into()))
     }
 
     /// Encodes a record batch. As with the community exporter, the timestamp of a message is the time when it is sent.
@@ -300,7 +302,7 @@ impl Producer {
         let options = RecordEncodeOptions { version: 2, compression: self.settings.compression };
         let mut batch = Vec::with_capacity(capacity);
         RecordBatchEncoder::encode(&mut batch, &records, &options)
-            .map_err(|error| Error::Unavailable(error.to_string()))?;
+            .map_err(|error| Error::Unavailable(Failure::of(error)))?;
         Ok(batch.into())
     }
 
@@ -332,7 +334,9 @@ impl Producer {
                 Some(partition) => {
                     Error::check(partition.error_code, || format!("write to the topic {name}"))
                 }
-                None => Err(Error::Unavailable(format!("{leader} did not acknowledge the topic {name}"))),
+                None => {
+                    Err(Error::Unavailable(format!("{leader} did not acknowledge the topic {name}").into()))
+                }
             };
             if let (Ok(()), Some(last)) = (&stored, documents.last()) {
                 self.stored.insert(name.clone(), last.header.position);
@@ -367,7 +371,7 @@ impl Writer for Producer {
                     self.reset();
                     std::thread::sleep(Duration::from_millis(pause_ms));
                 }
-                (Err(error), _) => return Err(Failure(error.into_message()).into()),
+                (Err(error), _) => return Err(Failure::from(error).into()),
             }
         }
     }

@@ -11,6 +11,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use ring::rand::SystemRandom;
 use ring::{digest, hmac, pbkdf2};
+use tidemill_sinks::Failure;
 
 use super::connection::Connection;
 use super::oauth::Bearer;
@@ -46,24 +47,26 @@ pub enum Login {
     Bearer(Bearer),
 }
 
-fn handshake(connection: &mut Connection, mechanism: &'static str) -> Result<(), String> {
+fn handshake(connection: &mut Connection, mechanism: &'static str) -> Result<(), Failure> {
     let response = connection.exchange(&SaslHandshakeRequest::default().with_mechanism(mechanism.into()))?;
     let error = ResponseError::try_from_code(response.error_code);
-    error.map_or(Ok(()), |error| Err(format!("the listener does not accept SASL with {mechanism} ({error})")))
+    error.map_or(Ok(()), |error| {
+        Err(format!("the listener does not accept SASL with {mechanism} ({error})").into())
+    })
 }
 
 /// Returns the server's message. An error leaves it out, because it could quote the credentials.
-fn exchange(connection: &mut Connection, message: String, credentials: &str) -> Result<String, String> {
+fn exchange(connection: &mut Connection, message: String, credentials: &str) -> Result<String, Failure> {
     let response =
         connection.exchange(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
     match ResponseError::try_from_code(response.error_code) {
-        Some(error) => Err(format!("the server rejected {credentials} ({error})")),
+        Some(error) => Err(format!("the server rejected {credentials} ({error})").into()),
         None => Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned()),
     }
 }
 
 impl Login {
-    pub(crate) fn authenticate(&self, connection: &mut Connection) -> Result<(), String> {
+    pub(crate) fn authenticate(&self, connection: &mut Connection) -> Result<(), Failure> {
         let (Mechanism { name, scram }, username, password) = match self {
             Self::Password { mechanism, username, password } => (*mechanism, username, password.read()?),
             Self::Bearer(bearer) => {
@@ -102,8 +105,8 @@ impl Scram {
         self,
         (username, password): (&str, &str),
         nonce: &str,
-        mut send: impl FnMut(String) -> Result<String, String>,
-    ) -> Result<(), String> {
+        mut send: impl FnMut(String) -> Result<String, Failure>,
+    ) -> Result<(), Failure> {
         let first = format!("n={},r={nonce}", username.replace('=', "=3D").replace(',', "=2C"));
         let challenge = send(format!("n,,{first}"))?;
         let (nonce, salt, iterations) =
@@ -126,7 +129,7 @@ impl Scram {
         let server_signature =
             verifier.split(',').next().and_then(|text| STANDARD.decode(text.strip_prefix("v=")?).ok());
         hmac::verify(&key(server_key.as_ref()), transcript.as_bytes(), &server_signature.unwrap_or_default())
-            .map_err(|_| "the server's SCRAM signature is invalid".to_owned())
+            .map_err(|_| "the server's SCRAM signature is invalid".into())
     }
 }
 
@@ -141,7 +144,7 @@ mod tests {
     const VERIFIER: &str = "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=";
 
     /// Returns the result and the client's messages.
-    fn run(responses: [&str; 2]) -> (Result<(), String>, Vec<String>) {
+    fn run(responses: [&str; 2]) -> (Result<(), Failure>, Vec<String>) {
         let mut sent = Vec::new();
         let scram = Mechanism::parse("scram-sha-256").unwrap().scram.unwrap();
         let result = scram.authenticate(("user", "pencil"), NONCE, |message| {
@@ -154,7 +157,7 @@ mod tests {
     #[test]
     fn scram_matches_the_rfc() {
         let (result, sent) = run([CHALLENGE, VERIFIER]);
-        assert_eq!(result, Ok(()));
+        result.unwrap();
         assert!(sent[1].ends_with(",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="), "{sent:?}");
     }
 

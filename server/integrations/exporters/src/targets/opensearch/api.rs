@@ -83,10 +83,10 @@ impl Api {
     /// Reads the secrets. The connection is opened by the first request.
     pub fn connect(endpoint: &Endpoint, credentials: &Credentials) -> Result<Self, Failure> {
         let aws = match credentials {
-            Credentials::Aws(aws) => Some((aws.clone(), aws.signer().map_err(Failure)?)),
+            Credentials::Aws(aws) => Some((aws.clone(), aws.signer()?)),
             _ => None,
         };
-        Ok(Self { client: endpoint.client()?, authorization: credentials.header().map_err(Failure)?, aws })
+        Ok(Self { client: endpoint.client()?, authorization: credentials.header()?, aws })
     }
 
     /// The scheme, host and port.
@@ -145,13 +145,13 @@ impl Api {
         if !cause.is_empty() {
             text = format!("{text}: {cause}");
         }
-        Failure(text)
+        Failure::from(text)
     }
 
     /// Describes a successful response that does not have the documented format.
     pub fn unexpected(&self, path: &str) -> Failure {
         let (origin, path) = (self.origin(), without_query(path));
-        Failure(format!(
+        Failure::from(format!(
             "{origin} sent an invalid response for {path}; check that url refers to a search cluster"
         ))
     }

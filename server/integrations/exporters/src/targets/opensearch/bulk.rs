@@ -137,7 +137,7 @@ impl BulkWriter {
 
     fn item_failure(&self, header: Header, result: &ItemResult) -> Failure {
         let (origin, index) = (self.api.origin(), self.indices.index(header));
-        Failure(format!("{origin} cannot write to the index {index}: {}", result.describe()))
+        Failure::from(format!("{origin} cannot write to the index {index}: {}", result.describe()))
     }
 
     /// Adds the fields that an index lacks because it was created before an upgrade. If the mappings conflict, the index

@@ -184,15 +184,15 @@ impl Target for SearchCluster {
         let api = Api::connect(&self.endpoint, &self.credentials)?;
         let (version, origin) = (&api.call("GET", "/", None)?["version"], api.origin());
         let Some(number) = version["number"].as_str() else {
-            return Err(Failure(format!("{origin} is neither OpenSearch nor Elasticsearch")));
+            return Err(Failure::from(format!("{origin} is neither OpenSearch nor Elasticsearch")));
         };
         let is_opensearch = version["distribution"] == "opensearch";
         if is_opensearch && self.product == Product::Elasticsearch {
-            return Err(Failure(format!("{origin} is OpenSearch; use the type opensearch")));
+            return Err(Failure::from(format!("{origin} is OpenSearch; use the type opensearch")));
         }
         // In its compatibility mode, OpenSearch reports no distribution. Only Elasticsearch reports a build flavor.
         if !is_opensearch && version["build_flavor"].is_string() && self.product == Product::OpenSearch {
-            return Err(Failure(format!("{origin} is Elasticsearch; use the type elasticsearch")));
+            return Err(Failure::from(format!("{origin} is Elasticsearch; use the type elasticsearch")));
         }
         if let Some(templates) = &self.templates {
             templates.test(&api)?;

@@ -2,6 +2,7 @@
 //! Management (ILM) in Elasticsearch.
 
 use serde_json::json;
+use tidemill_core::ErrorContext;
 use tidemill_sinks::Failure;
 
 use super::Product;
@@ -37,7 +38,7 @@ impl Retention {
         let base =
             if self.product == Product::OpenSearch { "/_plugins/_ism/policies" } else { "/_ilm/policy" };
         let response = api.call_unless(&[404], "GET", &format!("{base}/{}", self.policy), None);
-        response.map(drop).map_err(|failure| Failure(format!("retention cannot be applied: {failure}")))
+        response.map(drop).context("retention cannot be applied")
     }
 
     /// Creates or updates the policy, and applies it to the existing indices with the prefix.

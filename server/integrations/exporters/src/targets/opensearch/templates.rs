@@ -152,5 +152,5 @@ fn put(api: &Api, path: &str, template: &Value) -> Result<(), Failure> {
     if api.call("PUT", path, Some(template))?["acknowledged"] == true {
         return Ok(());
     }
-    Err(Failure(format!("{} did not acknowledge the template {path}", api.origin())))
+    Err(Failure::from(format!("{} did not acknowledge the template {path}", api.origin())))
 }

@@ -88,9 +88,11 @@ impl Receiver {
             headers.push(("content-encoding".to_owned(), "gzip".to_owned()));
         }
         for (name, secret) in &self.headers {
-            let value = secret.read().map_err(Failure)?;
+            let value = secret.read()?;
             if value.parse::<HeaderValue>().is_err() {
-                return Err(Failure(format!("{secret} must contain a single line for the header {name}")));
+                return Err(Failure::from(format!(
+                    "{secret} must contain a single line for the header {name}"
+                )));
             }
             headers.push((name.to_string(), value));
         }
@@ -153,7 +155,7 @@ impl Sender {
         let response = self.client.send(self.client.request("POST", path, &headers, body)?)?;
         // The user interfaces of tracing systems respond to any path with their start page.
         if response.status == 200 && !response.body.is_empty() && has_type(&response, "text/html") {
-            return Err(Failure(format!(
+            return Err(Failure::from(format!(
                 "{} responded with a web page; url must name an OTLP receiver",
                 self.client.origin()
             )));

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidemill_core::ErrorContext;
 use tidemill_history::{ElementIncident, ElementSummary};
 use tidemill_record::value::{
     BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value,
@@ -200,14 +201,14 @@ pub fn complete(elements: &mut [Ended], context: &Context) -> Result<(), Failure
             let keys: Vec<_> =
                 chunk.iter().map(|it| (it.value().process_instance_key, it.header.key)).collect();
             let found = history.ended_elements(&keys);
-            let mut found = found.map_err(|error| Failure(format!("cannot read the history: {error}")))?;
+            let mut found = found.context("cannot read the history")?;
             for ended in chunk {
                 match found.remove(&ended.header.key) {
                     Some(summary) if summary.started != 0 => {
                         (ended.summary, ended.is_complete) = (summary, true)
                     }
                     None if is_behind => {
-                        return Err(Failure("waiting for the history to catch up".to_owned()));
+                        return Err(Failure::from("waiting for the history to catch up"));
                     }
                     _ => {}
                 }

@@ -29,7 +29,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error.0 {
             WriteError::Unavailable(failure) => failure,
-            WriteError::Rejected(reason) => Self(reason),
+            WriteError::Rejected(reason) => reason.into(),
         }
     }
 }
@@ -45,7 +45,8 @@ impl From<tokio_postgres::Error> for Error {
         let Some(response) = error.as_db_error() else {
             let cause =
                 std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
-            return Failure(format!("the connection to PostgreSQL failed: {error}{cause}")).into();
+            return Failure::worded(error, |it| format!("the connection to PostgreSQL failed: {it}{cause}"))
+                .into();
         };
         // The error's details are left out, because they quote the row.
         let (code, message) = (response.code(), response.message());
@@ -60,7 +61,7 @@ impl From<tokio_postgres::Error> for Error {
         if is_rejection && !is_table_missing && !is_column_missing {
             Self(WriteError::Rejected(reason))
         } else {
-            Failure(reason).into()
+            Failure::from(reason).into()
         }
     }
 }
@@ -80,7 +81,7 @@ impl Driver {
     fn run<T, E: Into<Error>>(&self, future: impl Future<Output = Result<T, E>>) -> Result<T, Error> {
         match self.runtime().block_on(async { tokio::time::timeout(self.timeout.get(), future).await }) {
             Ok(result) => result.map_err(Into::into),
-            Err(_) => Err(Failure(format!(
+            Err(_) => Err(Failure::from(format!(
                 "PostgreSQL did not respond within {} ms",
                 self.timeout.get().as_millis()
             ))
@@ -247,7 +248,7 @@ impl Connection {
     /// Returns the first column of the first row of a statement.
     pub fn value<T: FromSqlOwned>(&self, sql: &str) -> Result<T, Error> {
         let row = self.query(sql)?.into_iter().next();
-        Ok(row.ok_or_else(|| Failure("a table of the sink has been emptied".to_owned()))?.try_get(0)?)
+        Ok(row.ok_or_else(|| Failure::from("a table of the sink has been emptied"))?.try_get(0)?)
     }
 
     /// Executes a `COPY ... FROM STDIN`. The server loads each part while the next one is produced.

@@ -138,7 +138,7 @@ impl Session {
         let Context { partition, term, stream_id, .. } = context;
         let history = context.history.clone().expect("the sink starts only with a history");
         let journal =
-            context.sinks.journal(partition).ok_or_else(|| Failure("the partition has moved".to_owned()))?;
+            context.sinks.journal(partition).ok_or_else(|| Failure::from("the partition has moved"))?;
         let new_origin = if context.from == Start::Now { first } else { Origin::default() };
         let origin = serde_json::from_value(context.state.clone()).unwrap_or(new_origin);
         let mut is_new = false;
@@ -152,10 +152,10 @@ impl Session {
                 Ok(Position { stream_id, term, place: context.place, ..stored })
             }
             Some(stored) if stored.stream_id == stream_id && stored.term > term => {
-                Err(Failure("a newer leader has taken over the export of this partition".to_owned()))
+                Err(Failure::from("a newer leader has taken over the export of this partition"))
             }
             Some(stored) if stored.term > term || !is_on_log(&stored, &journal, stream_id) => {
-                Err(Failure(format!(
+                Err(Failure::from(format!(
                     "the schema {schema} has data from another cluster, from before a restore, or from a sink that was removed; \
                  use another schema, or request a resync with: UPDATE {schema}.positions SET next_position = NULL",
                     schema = target.server.schema()
@@ -336,7 +336,7 @@ impl Session {
                 _ => break,
             }
         }
-        Err(Failure("waiting for the history, which is lagging, paused or failing".to_owned()))
+        Err(Failure::from("waiting for the history, which is lagging, paused or failing"))
     }
 
     fn copy_ended(&mut self, reader: &EndedReader, pending: &mut Pending) -> Result<(), Failure> {
@@ -385,7 +385,7 @@ impl Session {
                     self.status(&self.context.name),
                     Some((SinkState::Running | SinkState::Failing, _))
                 ) {
-                    return Err(Failure("the export was interrupted".to_owned()));
+                    return Err(Failure::from("the export was interrupted"));
                 }
             }
             Ok(())
@@ -402,8 +402,8 @@ impl Session {
         };
         let sql = ["process_instances", "decision_instances"].map(select).join(" UNION ALL ");
         if !self.store.connection.query_with(&sql, &[self.tenant()])?.is_empty() {
-            return Err(Failure(
-                "the schema has data of another tenant for this partition; use a new schema".to_owned(),
+            return Err(Failure::from(
+                "the schema has data of another tenant for this partition; use a new schema",
             ));
         }
         Ok(())
@@ -523,7 +523,7 @@ impl Session {
             self.write(reader, &half(true), middle.0)?;
             return self.write(reader, &half(false), next_position);
         }
-        let Some((position, _)) = units.first() else { return Err(Failure(reason)) };
+        let Some((position, _)) = units.first() else { return Err(Failure::from(reason)) };
         let times = chunks.iter().flat_map(|chunk| match chunk.table {
             INSTANCES => integers(chunk, "ended"),
             DECISIONS => integers(chunk, "evaluated"),

@@ -88,7 +88,7 @@ impl Target for Postgres {
     }
 
     fn replay(&self, _replay: Replay<'_>) -> Result<(), Failure> {
-        Err(Failure(format!(
+        Err(Failure::from(format!(
             "a postgres sink exports instances again from the history instead; request that with: UPDATE {}.positions SET \
              next_position = NULL, and then remove the dead-letter files",
             self.server.schema()

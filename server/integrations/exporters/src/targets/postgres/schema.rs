@@ -202,9 +202,10 @@ impl Table {
 pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
     let encoding: String = connection.value("SELECT current_setting('server_encoding')")?;
     if encoding != "UTF8" {
-        return Err(
-            Failure(format!("the database has the encoding {encoding}, but the sink requires UTF8")).into()
-        );
+        return Err(Failure::from(format!(
+            "the database has the encoding {encoding}, but the sink requires UTF8"
+        ))
+        .into());
     }
     connection.execute(LOCK)?;
     // The catalogs are queried directly, because cached lookups may miss what was created while the lock was awaited.
@@ -227,10 +228,10 @@ pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
     }
     match connection.value::<i32>("SELECT version FROM schema_info")? {
         VERSION => add_replica_identity(connection, schema).and_then(|()| add_columns(connection, schema)),
-        version => {
-            Err(Failure(format!("the schema {schema} has version {version}, which is from a later release"))
-                .into())
-        }
+        version => Err(Failure::from(format!(
+            "the schema {schema} has version {version}, which is from a later release"
+        ))
+        .into()),
     }
 }
 

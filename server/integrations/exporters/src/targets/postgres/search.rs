@@ -56,7 +56,7 @@ pub struct Reader {
 fn unavailable(failure: impl Into<Failure>) -> SearchError {
     let failure: Failure = failure.into();
     tracing::debug!("cannot search PostgreSQL: {failure}");
-    SearchError::Unavailable(failure.0)
+    SearchError::Unavailable(failure.to_string())
 }
 
 impl Reader {
@@ -75,7 +75,7 @@ impl Reader {
     ) -> Result<(Connection, T), Error> {
         let start_ns = self.clock.monotonic_ns();
         if start_ns < *locked(&self.backoff_end_ns) {
-            return Err(Failure("PostgreSQL has recently timed out".to_owned()).into());
+            return Err(Failure::from("PostgreSQL has recently timed out").into());
         }
         let idle = locked(&self.idle).pop();
         let mut attempt = |connection: Connection| request(&connection).map(|result| (connection, result));
@@ -123,7 +123,7 @@ fn read_exported(
                 let Position { stream_id, place, next_position, complete_since_ms, .. } =
                     Position::read(&row)?;
                 let since_ms =
-                    retained_since_ms.ok_or_else(|| Failure("the schema has another version".to_owned()))?;
+                    retained_since_ms.ok_or_else(|| Failure::from("the schema has another version"))?;
                 let (next_position, complete_since_ms) =
                     (next_position.unwrap_or(0), complete_since_ms.max(since_ms));
                 let inventory = Inventory { days: Vec::new(), next_position, complete_since_ms };
@@ -145,7 +145,7 @@ fn read_exported(
 /// All queries have it as their last column.
 fn partition_of(row: &Row) -> Result<PartitionId, Error> {
     let number = row.try_get::<_, i32>(row.len() - 1)?.unsigned_abs();
-    Ok(PartitionId::try_from(number).map_err(|error| Failure(error.to_owned()))?)
+    Ok(PartitionId::try_from(number).map_err(Failure::from)?)
 }
 
 /// The rows of one page or sample.
@@ -175,7 +175,7 @@ impl<'a> Rows<'a> {
     fn add(&mut self, index: usize, row: &Row) -> Result<i64, Error> {
         self.bytes += row.raw_size_bytes();
         if self.is_too_large() {
-            return Err(Failure("the rows are too large".to_owned()).into());
+            return Err(Failure::from("the rows are too large").into());
         }
         let tables = std::iter::once(&self.scan.table).chain(&self.scan.related);
         let chunk = &mut self
@@ -320,7 +320,8 @@ impl<'a> FromSql<'a> for Field<'a> {
 /// Converts a row back to the history's values.
 fn push_row(row: &Row, chunk: &mut Chunk) -> Result<(), Error> {
     let (table, source) = (&SCHEMA[chunk.table], &TABLES[chunk.table]);
-    let malformed = || Failure(format!("the table {} has a row that the sink has not written", table.name));
+    let malformed =
+        || Failure::from(format!("the table {} has a row that the sink has not written", table.name));
     let empty = |kind: &str| if kind == "TEXT" { ValueRef::Text(b"") } else { ValueRef::Integer(0) };
     let verbatim: Option<&str> = row.try_get(row.len() - 2)?;
     let verbatim: Map<String, Value> =

@@ -97,7 +97,7 @@ impl Server {
         let mut address = match &self.url {
             Url::Plain(address) => (**address).clone(),
             Url::Secret(secret) => {
-                let address = secret.read().and_then(|url| Address::parse(&url)).map_err(Failure)?;
+                let address = secret.read().and_then(|url| Address::parse(&url))?;
                 if address.is_unverified(self.ca_file.is_some())
                     && !self.has_warned.swap(true, Ordering::Relaxed)
                 {
@@ -107,7 +107,7 @@ impl Server {
             }
         };
         if let Some(password) = &self.password {
-            address.config.password(password.read().map_err(Failure)?);
+            address.config.password(password.read()?);
         }
         if address.shuffles_hosts {
             shuffle(&mut address.hosts);
@@ -145,8 +145,8 @@ impl Server {
             let (routes, mut reasons, mut is_hung) = match within(limit(is_last), routes(host, address)).await
             {
                 Ok(Ok(routes)) => (routes, Vec::new(), false),
-                Ok(Err(failure)) => (Vec::new(), vec![failure.0], false),
-                Err(failure) => (Vec::new(), vec![failure.0], true),
+                Ok(Err(failure)) => (Vec::new(), vec![failure.to_string()], false),
+                Err(failure) => (Vec::new(), vec![failure.to_string()], true),
             };
             for (count, route) in (1..).zip(&routes) {
                 let attempt =
@@ -157,7 +157,7 @@ impl Server {
                         locked(&self.hung_hosts).remove(host);
                         return Ok(client);
                     }
-                    Err(failure) => reasons.push(failure.0),
+                    Err(failure) => reasons.push(failure.to_string()),
                 }
             }
             if is_hung {
@@ -169,7 +169,7 @@ impl Server {
                 _ => format!("{}: {}", self.describe(host), reasons.join("; ")),
             });
         }
-        Err(Failure(failures.join("; ")))
+        Err(Failure::from(failures.join("; ")))
     }
 
     /// A secret URL may be malformed, so that a part of its password is taken for a name.
@@ -185,8 +185,7 @@ impl Server {
     fn config(&self, address: &Address, host: &Host) -> Result<Config, Failure> {
         let mut config = address.config.clone();
         if let Some(path) = address.password_file.clone().filter(|_| config.get_password().is_none()) {
-            let file =
-                self.access.secret(&SecretSource::File(path)).and_then(|it| it.read()).map_err(Failure)?;
+            let file = self.access.secret(&SecretSource::File(path)).and_then(|it| it.read())?;
             let (user, port) = (address.config.get_user().unwrap_or_default(), host.port.to_string());
             let database = address.config.get_dbname().unwrap_or(user);
             let other =
@@ -225,7 +224,7 @@ impl Server {
             if messages.iter().any(
                 |it| matches!(it, SimpleQueryMessage::Row(row) if matches!(row.try_get(0), Ok(Some("on")))),
             ) {
-                return Err(Failure("the database does not allow writes".to_owned()));
+                return Err(Failure::from("the database does not allow writes"));
             }
         }
         Ok(client)
@@ -242,7 +241,7 @@ impl Server {
         }
         match tls::connector(address, self.ca_file.as_deref(), &self.access) {
             Ok(connector) => config.connect(connector).await.map(start).map_err(failure),
-            Err(reason) => Err(Failure(reason)),
+            Err(reason) => Err(Failure::from(reason)),
         }
     }
 }
@@ -277,7 +276,7 @@ async fn log_in_locally(
         let id = stream.peer_cred().map_err(io_failure)?.uid().to_string();
         let users = std::fs::read_to_string("/etc/passwd").map_err(io_failure)?;
         if !users.lines().any(|line| line.split(':').step_by(2).take(2).eq([name, id.as_str()])) {
-            return Err(Failure(format!(
+            return Err(Failure::from(format!(
                 "the server runs as user {id}, which is not the one in requirepeer"
             )));
         }
@@ -294,7 +293,7 @@ fn start((client, socket): (Client, impl Future<Output: Send> + Send + 'static))
 
 async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Result<T, Failure> {
     let result = tokio::time::timeout(limit, future).await;
-    result.map_err(|_| Failure(format!("PostgreSQL did not respond within {} ms", limit.as_millis())))
+    result.map_err(|_| Failure::from(format!("PostgreSQL did not respond within {} ms", limit.as_millis())))
 }
 
 fn shuffle<T: std::hash::Hash>(items: &mut [T]) {
@@ -307,5 +306,5 @@ fn failure(error: tokio_postgres::Error) -> Failure {
 }
 
 fn io_failure(error: std::io::Error) -> Failure {
-    Failure(format!("the connection to PostgreSQL failed: {error}"))
+    Failure::new("the connection to PostgreSQL failed", error)
 }

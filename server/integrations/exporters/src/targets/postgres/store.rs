@@ -104,7 +104,7 @@ pub fn read_bounds(row: &Row, column: usize) -> Result<Vec<Bounds>, Error> {
     let bounds: Option<Vec<Bounds>> = stored.into_iter().map(|bytes| Bounds::decode(bytes).ok()).collect();
     Ok(bounds
         .filter(|it| it.len() == TABLES.len())
-        .ok_or_else(|| Failure("the table days is corrupt".to_owned()))?)
+        .ok_or_else(|| Failure::from("the table days is corrupt"))?)
 }
 
 /// A connection that writes one partition.
@@ -171,8 +171,8 @@ impl Store {
         if rows.first().map(Position::read).transpose()?.as_ref().map(identity)
             != Some(identity(&self.position))
         {
-            return Err(Failure(
-                "another leader or an operator has changed the position in the database".to_owned(),
+            return Err(Failure::from(
+                "another leader or an operator has changed the position in the database",
             )
             .into());
         }

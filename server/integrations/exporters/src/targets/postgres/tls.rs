@@ -32,7 +32,7 @@ pub(super) fn connector(
         // Anyone can get a certificate that the system trusts, for some name.
         return Err("sslmode=verify-ca requires sslrootcert or ca-file".to_owned());
     }
-    let trusted = trust(ca_file).map_err(|failure| failure.0)?;
+    let trusted = trust(ca_file).map_err(|failure| failure.to_string())?;
     let trusted = Trust { verification: options.verification(ca_file.is_some()), ..trusted };
     let verifier = Verifier::new(
         trusted,
