@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use dns_lookup::{LookupError, LookupErrorKind};
+use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType};
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
@@ -89,9 +89,11 @@ impl Failures {
 
 /// Unlike the standard library, it distinguishes a name that does not exist from a failure of the name server.
 fn resolve(address: &str) -> Result<Vec<SocketAddr>, LookupError> {
-    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) = parts.ok_or_else(|| std::io::Error::other("it has no valid port"))?;
-    Ok(dns_lookup::lookup_host(host)?.take(ADDRESS_COUNT_MAX).map(|ip| SocketAddr::new(ip, port)).collect())
+    let (host, port) = address.rsplit_once(':').ok_or_else(|| std::io::Error::other("it has no port"))?;
+    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
+    // `lookup_host` would link glibc's resolver into the static binary.
+    let found = dns_lookup::getaddrinfo(Some(host), Some(port), Some(hints))?;
+    Ok(found.flatten().take(ADDRESS_COUNT_MAX).map(|it| it.sockaddr).collect())
 }
 
 fn look_up(shared: &Shared, advertised: &str, view: &ClusterView) {
