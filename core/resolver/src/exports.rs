@@ -96,7 +96,7 @@ unsafe extern "C" fn getaddrinfo(
     let (family, socket_type) =
         unsafe { hints.as_ref() }.map_or((libc::AF_UNSPEC, 0), |it| (it.ai_family, it.ai_socktype));
     let Ok(port) = service.map_or(Ok(0), |it| it.to_string_lossy().parse()) else { return libc::EAI_SERVICE };
-    let Some(node) = node else { return libc::EAI_NONAME };
+    let Some(node) = node.filter(|it| !it.is_empty()) else { return libc::EAI_NONAME };
     let by_name =
         || look_up(&node.to_string_lossy()).map(|found| found.into_iter().map(|it| (it, 0).into()).collect());
     let addresses: Vec<SocketAddr> = match numeric(node).map_or_else(by_name, |it| Ok(vec![it])) {

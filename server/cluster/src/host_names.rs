@@ -2,12 +2,11 @@
 //! repeatedly, because a restarted broker may have another address.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType};
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
@@ -87,13 +86,10 @@ impl Failures {
     }
 }
 
-/// Unlike the standard library, it distinguishes a name that does not exist from a failure of the name server.
-fn resolve(address: &str) -> Result<Vec<SocketAddr>, LookupError> {
-    let (host, port) = address.rsplit_once(':').ok_or_else(|| std::io::Error::other("it has no port"))?;
-    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
-    // `lookup_host` would link glibc's resolver into the static binary.
-    let found = dns_lookup::getaddrinfo(Some(host), Some(port), Some(hints))?;
-    Ok(found.flatten().take(ADDRESS_COUNT_MAX).map(|it| it.sockaddr).collect())
+/// Whether a lookup found that the name does not exist. The standard library gives only the platform's text for
+/// `EAI_NONAME`, which is also the result for an empty name.
+fn is_absent(error: &std::io::Error) -> bool {
+    ("", 0).to_socket_addrs().is_err_and(|absent| absent.to_string() == error.to_string())
 }
 
 fn look_up(shared: &Shared, advertised: &str, view: &ClusterView) {
@@ -102,16 +98,16 @@ fn look_up(shared: &Shared, advertised: &str, view: &ClusterView) {
         let host_names: Vec<String> = locked(&shared.known).keys().cloned().collect();
         for name in host_names {
             let failures = failures.entry(name.clone()).or_default();
-            match resolve(&name) {
-                Ok(mut found) => {
+            match name.to_socket_addrs() {
+                Ok(found) => {
+                    let mut found: Vec<SocketAddr> = found.take(ADDRESS_COUNT_MAX).collect();
                     found.sort_unstable();
                     (failures.count, failures.absent_count) = (0, 0);
                     locked(&shared.known).insert(name, found);
                 }
                 Err(error) => {
-                    let is_absent = matches!(error.kind(), LookupErrorKind::NoName);
                     failures.absent_count =
-                        if is_absent { failures.absent_count.saturating_add(1) } else { 0 };
+                        if is_absent(&error) { failures.absent_count.saturating_add(1) } else { 0 };
                     if failures.add(clock.monotonic_ns()) {
                         tracing::warn!(address = %name, "cannot resolve the peer address of a broker: {error}");
                     }
@@ -127,8 +123,8 @@ fn look_up(shared: &Shared, advertised: &str, view: &ClusterView) {
         });
         view.problems().set(Problem::AdvertisedName, message);
         let known = locked(&shared.known);
-        let is_absent = failures.get(advertised).is_some_and(|it| it.absent_count >= FAILURE_COUNT_MAX);
-        view.is_name_deleted.store(is_absent && !known[advertised].is_empty(), Ordering::Release);
+        let is_gone = failures.get(advertised).is_some_and(|it| it.absent_count >= FAILURE_COUNT_MAX);
+        view.is_name_deleted.store(is_gone && !known[advertised].is_empty(), Ordering::Release);
         let is_unknown = |known: &BTreeMap<String, Vec<SocketAddr>>| known.values().any(Vec::is_empty);
         let wait = if is_unknown(&known) { RESOLVE_INTERVAL / 10 } else { RESOLVE_INTERVAL };
         drop(shared.asked.wait_timeout(known, wait).unwrap_or_else(PoisonError::into_inner));
