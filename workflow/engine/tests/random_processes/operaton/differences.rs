@@ -43,6 +43,7 @@ impl Divergence<'_> {
             ("escalation from a non-interrupting event sub-process", Self::handler_starts_itself),
             ("throw from a compensation handler in another scope", Self::handler_throws_elsewhere),
             ("compensation of a compensation handler", Self::handler_is_compensated),
+            ("compensation of an interrupted multi-instance sub-process", Self::items_are_compensated),
         ];
         let is_healthy = !matches!(self.ours.failure, Some(Failure::Other(_)));
         rules.into_iter().find(|(_, applies)| is_healthy && applies(self)).map(|(name, _)| name)
@@ -203,6 +204,19 @@ impl Divergence<'_> {
         let mut different = self.only_in_operaton().chain(self.only_in_tidemill());
         different.any(|at| self.graph.0[at].trigger.is_some())
             && self.throwers().iter().any(|around| around.windows(2).any(is_elsewhere))
+    }
+
+    /// Only Tidemill runs a compensation handler inside a multi-instance sub-process that has been terminated.
+    fn items_are_compensated(&self) -> bool {
+        let terminated = self.tidemill.harness.records.iter().filter(|record| {
+            record["intent"] == "ELEMENT_TERMINATED"
+                && record["value"]["bpmnElementType"] == "MULTI_INSTANCE_BODY"
+        });
+        let bodies =
+            BTreeSet::from_iter(terminated.filter_map(|it| node_of(it["value"]["elementId"].as_str()?)));
+        self.only_in_tidemill().any(|at| {
+            self.graph.0[at].is_for_compensation && self.around(at).skip(1).any(|it| bodies.contains(&it))
+        })
     }
 
     /// Only Operaton runs a sub-process that is a compensation handler, and that contains compensation handlers itself.

@@ -7,6 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::{Value, json};
 use tidemill_engine::EngineConfig;
+use tidemill_record::RejectionType;
 
 use super::super::graph::{Graph, Kind};
 use super::super::xml::Xml;
@@ -187,7 +188,9 @@ impl Tidemill {
         let mut outcome = self.read(graph, first);
         if self.harness.engine.has_pending() {
             outcome.failure = Some(Failure::Endless);
-        } else if let Some(refusal) = self.harness.answers.iter().find(|answer| !answer.reason.is_empty()) {
+        } else if let Some(refusal) =
+            self.harness.answers.iter().find(|it| it.rejection_type != RejectionType::NullVal)
+        {
             outcome.failure = Some(Failure::Other(refusal.reason.clone()));
         }
         outcome
