@@ -1,4 +1,4 @@
-"""Data directories are restored from copies of different moments: every broker follows again by itself."""
+"""Data directories are restored from copies of different moments: every broker follows again by itself, and reports the loss."""
 
 import shutil
 import time
@@ -6,7 +6,8 @@ import time
 from tests.cluster.absences import wait_for_equal_ends
 from tests.cluster.availability import seconds_until_accepted
 from tests.cluster.load import Load
-from tests.harness import eventually
+from tests.cluster.surroundings import problems
+from tests.harness import OUTAGE, eventually
 
 
 def restore(cluster, options):
@@ -28,6 +29,16 @@ def restore(cluster, options):
     Load(cluster, options.seconds / 6, brokers=older).finish()
     newest.start()
     cluster.wait_for_leaders()
+    lost = [f"partition {number} " for number in range(1, cluster.partitions + 1)]
+    eventually("the reported loss", lambda: all(it in problems(older[0]).get("data-loss", "") for it in lost))
+
+    def is_acknowledged():
+        """A replica repeats its report until it has seen that the report is stored."""
+        newest.run("cluster", "acknowledge-loss")
+        time.sleep(1)
+        return not any("data-loss" in problems(broker) for broker in cluster.brokers)
+
+    eventually("the end of the report", is_acknowledged, retry_on=OUTAGE)
     cluster.wait_until_healthy()
     wait_for_equal_ends(cluster)
     for broker in cluster.brokers:

@@ -381,7 +381,7 @@ def simulations() -> Iterator[Step]:
     fencing = ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog")
     for fault in (*fencing, "trust-own-clock", "skip-rewind", "skip-relay", "expire-early"):
         arguments = f"--sabotage {fault} --scenario surroundings --seeds 1..61 --seconds 15"
-        yield slow(Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"]))
+        yield Step(f"sabotage/{fault}", RELEASE, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]
