@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use tidemill_core::io::{Files, WriteBuffer};
@@ -66,7 +66,7 @@ pub(crate) struct SegmentView {
     pub(crate) durable_end: AtomicU64,
     /// Last durable live index. A truncation lowers it.
     pub(crate) last_index: AtomicU64,
-    pub(crate) sealed: std::sync::atomic::AtomicBool,
+    pub(crate) sealed: AtomicBool,
     pub(crate) sparse: Mutex<SparseIndex>,
     /// The inode that [`JournalHandle::lost_segment`] first saw.
     pub(crate) inode: OnceLock<u64>,
@@ -156,6 +156,8 @@ pub(crate) struct Shared {
     pub(crate) written_position: AtomicI64,
     /// A reader needs a snapshot that covers this entry, because the log before it is corrupt.
     pub(crate) requested_snapshot: AtomicU64,
+    pub(crate) confirmed_ms: AtomicI64,
+    pub(crate) is_confirmation_requested: AtomicBool,
     pub(crate) segments: Mutex<Vec<Arc<SegmentView>>>,
     pub(crate) tail: Mutex<VecDeque<TailBlock>>,
     /// Earlier blocks for consumers that follow the end of the log.
@@ -180,6 +182,8 @@ impl Shared {
             base_position: AtomicI64::new(last.next_position),
             written_position: AtomicI64::new(last.next_position),
             requested_snapshot: AtomicU64::new(0),
+            confirmed_ms: AtomicI64::new(i64::MAX),
+            is_confirmation_requested: AtomicBool::new(false),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::with_capacity(tail_count)),
             backlog: Backlog::default(),
@@ -234,6 +238,13 @@ impl JournalHandle {
     pub fn committed_index(&self) -> u64 {
         let index = self.shared.committed_index.load(Ordering::Acquire);
         if index == u64::MAX { self.durable_index() } else { index }
+    }
+
+    /// Asks the owner of the log to confirm its leadership, and returns the last confirmation: no other log has entries that
+    /// were committed before this time, epoch ms. It is 0 without one, and `i64::MAX` without other replicas.
+    pub fn confirm_leadership(&self) -> i64 {
+        self.shared.is_confirmation_requested.store(true, Ordering::Relaxed);
+        self.shared.confirmed_ms.load(Ordering::Acquire)
     }
 
     /// Asks the owner of the log for a snapshot of entry `index` or a later one.

@@ -167,6 +167,16 @@ impl Journal {
         JournalHandle { shared: Arc::clone(&self.shared), files: Arc::clone(&self.files) }
     }
 
+    /// Whether [`JournalHandle::confirm_leadership`] was called since the last call.
+    pub fn take_confirmation_request(&self) -> bool {
+        self.shared.is_confirmation_requested.swap(false, Ordering::Relaxed)
+    }
+
+    /// Sets the result of [`JournalHandle::confirm_leadership`].
+    pub fn set_confirmed_ms(&self, time_ms: i64) {
+        self.shared.confirmed_ms.store(time_ms, Ordering::Release);
+    }
+
     /// The highest index given to [`JournalHandle::request_snapshot`]; 0 without a request.
     pub fn requested_snapshot(&self) -> u64 {
         self.shared.requested_snapshot.load(Ordering::Relaxed)

@@ -703,6 +703,9 @@ impl Partition {
         if !self.membership.join.is_checking_seed() && !self.membership.is_superseded() {
             self.consensus.raft.tick();
         }
+        if self.consensus.is_leader() && self.log.journal().take_confirmation_request() {
+            self.state.confirm_leadership(&mut self.consensus.raft, now.wall.ms());
+        }
         self.pump(now.monotonic_ns);
         self.reconcile_members(now.monotonic_ns);
     }

@@ -48,6 +48,9 @@ impl Partition {
             self.postpone_queries();
             self.report_alarms();
             let is_leader = self.consensus.is_leader();
+            let confirmed_ms =
+                if self.consensus.is_alone() { i64::MAX } else { self.state.confirmed_ms(is_leader) };
+            self.log.journal().set_confirmed_ms(confirmed_ms);
             self.snapshots.on_events(&mut self.consensus.raft, is_leader, payload);
             // The end of amnesia is stored only once the entry that added this member is durable here. Otherwise a
             // restart could use an earlier configuration, in which it may be the only voter.

@@ -16,6 +16,10 @@ use crate::cold_work::Missing;
 const UNAVAILABLE: i32 = 14;
 /// gRPC's INTERNAL: a retry would fail too.
 const INTERNAL: i32 = 13;
+/// The read that only confirms the leadership. The numbers of queries start at 1.
+const CONFIRMATION: RequestId = RequestId::new(0);
+/// The minimum time between two such reads, ms.
+const CONFIRMATION_INTERVAL_MS: u64 = 200;
 
 /// Counts failed queries.
 #[derive(Clone, Debug)]
@@ -51,6 +55,10 @@ pub(super) struct Queries {
     /// Queries that need spilled rows or an uncompiled model.
     blocked: Vec<(PendingQuery, Missing)>,
     count: u64,
+    /// When the pending [`CONFIRMATION`] started, epoch ms.
+    confirming_ms: Option<i64>,
+    /// When the last successful one of this leader started; 0 without one.
+    confirmed_ms: i64,
     metrics: QueryMetrics,
 }
 
@@ -60,7 +68,14 @@ impl Queries {
     }
 
     pub(super) fn new(metrics: QueryMetrics) -> Self {
-        Self { pending: VecDeque::new(), blocked: Vec::new(), count: 0, metrics }
+        Self {
+            pending: VecDeque::new(),
+            blocked: Vec::new(),
+            count: 0,
+            confirming_ms: None,
+            confirmed_ms: 0,
+            metrics,
+        }
     }
 }
 
@@ -73,6 +88,25 @@ impl StateMachine {
         raft.read(number);
     }
 
+    /// Asks Raft to confirm that this replica is still the leader, unless it has just done so.
+    pub(crate) fn confirm_leadership(&mut self, raft: &mut Raft, now_ms: i64) {
+        let queries = &mut self.queries;
+        if queries.confirming_ms.is_none()
+            && now_ms.abs_diff(queries.confirmed_ms) >= CONFIRMATION_INTERVAL_MS
+        {
+            queries.confirming_ms = Some(now_ms);
+            raft.read(CONFIRMATION);
+        }
+    }
+
+    /// The time of the last confirmation, which ends with the leadership.
+    pub(crate) fn confirmed_ms(&mut self, is_leader: bool) -> i64 {
+        if !is_leader {
+            (self.queries.confirming_ms, self.queries.confirmed_ms) = (None, 0);
+        }
+        self.queries.confirmed_ms
+    }
+
     /// Executes the queries that Raft has confirmed, and refuses those that it has not.
     pub(crate) fn answer_queries(
         &mut self,
@@ -81,6 +115,10 @@ impl StateMachine {
         (last_index, committed): (u64, u64),
     ) {
         while let Some(ReadResult { request, index }) = raft.output().reads.pop() {
+            if request == CONFIRMATION {
+                let started_ms = self.queries.confirming_ms.take();
+                self.queries.confirmed_ms = index.and(started_ms).unwrap_or(0);
+            }
             let pending = &mut self.queries.pending;
             let Some(at) = pending.iter().position(|query| query.number == request) else { continue };
             let query = pending.remove(at).expect("just found");

@@ -151,3 +151,47 @@ fn wait_until(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemill_core::ids::PartitionId;
+
+    use super::*;
+
+    /// The leader's shards stall while its archiver runs, and the new leader has not archived anything yet.
+    fn archive_on_deposed_leader(trusts_itself: bool) -> Result<(), String> {
+        let mut swarm = Swarm::of_seed(1, 20, Some(3)).calm();
+        (swarm.has_backups, swarm.replication_factor, swarm.partition_count) = (true, 3, 1);
+        let (world, mut backups) = (&mut World::new(1, swarm, Trace::default()), Backups::new()?);
+        wait_until(world, "a complete cluster", |world| Ok(world.common.is_deployed && world.is_whole()))?;
+        wait_until(world, "a backup", |world| {
+            backups.archive_logs(world).and_then(|()| backups.create(world))
+        })?;
+        wait_until(world, "archived log", |world| {
+            backups.archive_logs(world).and_then(|()| Ok(backups.latest_ms()?.is_some()))
+        })?;
+        let leader = world.leader_of(PartitionId::FIRST).unwrap();
+        world.hosts[leader]
+            .process
+            .as_mut()
+            .unwrap()
+            .shards
+            .iter_mut()
+            .for_each(|it| it.stalled_until_ns = u64::MAX / 2);
+        world.run_until(world.now_ns + 8 * SECOND_NS)?;
+        for (number, host) in world.hosts.iter_mut().enumerate() {
+            if number != leader {
+                host.process.as_mut().unwrap().paused_until_ns = u64::MAX;
+            } else if trusts_itself {
+                host.replicas().for_each(|replica| replica.journal().set_confirmed_ms(i64::MAX));
+            }
+        }
+        backups.archive_logs(world)
+    }
+
+    #[test]
+    fn a_deposed_leader_reports_no_time_after_the_commits_of_its_successor() {
+        archive_on_deposed_leader(false).unwrap();
+        assert!(archive_on_deposed_leader(true).unwrap_err().contains("were committed"));
+    }
+}

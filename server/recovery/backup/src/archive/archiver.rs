@@ -400,11 +400,13 @@ impl JournalSink for Upload {
         let archiver = Arc::clone(&self.archiver);
         // The last round starts early, even during the pause after a failure.
         let round = archiver.round() + u64::from(is_last);
-        if std::mem::replace(&mut self.round, round) == round {
+        // A deposed leader may not know yet that another one is committing entries.
+        let confirmed_ms = self.journal.confirm_leadership();
+        if (confirmed_ms == 0 && !is_last) || std::mem::replace(&mut self.round, round) == round {
             return Ok(self.blocked.clone());
         }
         // In this order: the log up to `committed` has everything that was acknowledged before `covered_ms`.
-        let covered_ms = archiver.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
+        let covered_ms = archiver.clock.wall().ms().min(confirmed_ms) - CLOCK_DIFFERENCE_MS_MAX;
         let committed = self.journal.committed_index();
         let oldest_round = if self.stream.is_some() { 0 } else { round };
         let mut session = locked(&archiver.session);
@@ -414,7 +416,8 @@ impl JournalSink for Upload {
             let end = self.journal.readable_index();
             self.send(session, listing, end)?;
             let (current, earlier) = ((covered_ms, committed), self.unmarked);
-            let reached = [Some(current), earlier].into_iter().flatten().find(|(_, index)| *index <= end);
+            let reached =
+                [Some(current), earlier].into_iter().flatten().find(|(ms, index)| *ms > 0 && *index <= end);
             self.unmarked =
                 (committed > end).then(|| earlier.filter(|_| reached.is_none()).unwrap_or(current));
             if let Some(it) = locked(&archiver.partitions).get_mut(&self.partition) {
