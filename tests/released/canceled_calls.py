@@ -4,12 +4,11 @@
 """
 
 import sys
-import tarfile
 
 from tests.broker.rest_connector import JOB_TYPE, model
 from tests.harness import Broker, Suite, same
 from tests.released.named_limits import PARTS, YEARS_MS
-from tests.released.released import HERE, unpack
+from tests.released.released import pack, unpack
 
 ARCHIVE = "0.5-canceled-calls"
 suite = Suite("released")
@@ -31,8 +30,7 @@ def record():
                 broker.stop()
                 broker.start()
         broker.kill()
-        with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
-            archive.add(broker.directory / "data", "data")
+        pack(ARCHIVE, broker.directory)
 
 
 @suite.check("canceled calls count towards the limit of their host after a policy change")

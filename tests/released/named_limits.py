@@ -6,7 +6,6 @@ a job, in a snapshot and in the log.
 
 import json
 import sys
-import tarfile
 
 from tests.broker.job_policies import model
 from tests.broker.rest_connector import JOB_TYPE
@@ -14,7 +13,7 @@ from tests.broker.rest_connector import model as connector_model
 from tests.broker.submissions import body
 from tests.harness import Broker, Suite, contains, same
 from tests.released.policies import FLAGS
-from tests.released.released import HERE, unpack
+from tests.released.released import pack, unpack
 
 ARCHIVE, PARTS, YEARS_MS = "0.5-named-limits", ("snapshot", "log"), 4_000_000_000_000
 suite = Suite("released")
@@ -44,8 +43,7 @@ def record():
                 broker.stop()
                 broker.start()
         broker.kill()
-        with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
-            archive.add(broker.directory / "data", "data")
+        pack(ARCHIVE, broker.directory)
 
 
 @suite.check("named limits, their permits and invalid keys continue")

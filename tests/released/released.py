@@ -31,6 +31,11 @@ def variables_of(order):
     }
 
 
+def pack(release, directory):
+    with tarfile.open(HERE / f"{release}.tar.xz", "w:xz") as archive:
+        archive.add(directory / "data", "data")
+
+
 def unpack(release, directory):
     with tarfile.open(HERE / f"{release}.tar.xz") as archive:
         archive.extractall(directory, filter="data")
