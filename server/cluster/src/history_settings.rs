@@ -17,7 +17,10 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Capability;
 use tidemill_record::masks::{Masks, RemovedMasks};
 
-use crate::{ClusterView, LogEnds, Metadata, OnlineSetting, SettingValues, SharedSettings, removed_masks};
+use crate::{
+    ClusterView, LogEnds, Metadata, MetadataError, MetadataWriter, OnlineSetting, SettingValues,
+    SharedSettings, removed_masks,
+};
 
 /// The longest retention of documents and the history: a hundred years.
 pub const DAYS_MAX: usize = 36_500;
@@ -310,7 +313,39 @@ impl SharedSettings {
     }
 }
 
+fn inherited(metadata: &Metadata) -> SettingValues {
+    metadata.get(INHERITED_ENTRY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
 impl ClusterView {
+    /// Commits an override. An empty content deletes it.
+    ///
+    /// # Errors
+    /// As for [`MetadataWriter::update`].
+    pub fn put_override(
+        &self,
+        writer: &MetadataWriter,
+        setting: OnlineSetting,
+        content: &str,
+    ) -> Result<(), MetadataError> {
+        // A removed mask applies to older records only if it was stored before, and the reconciler may not have run yet.
+        let with_masks = |metadata: &Metadata| {
+            let (mut stored, keys) =
+                (inherited(metadata), removed_masks::keys_of(&self.settings().history().masks));
+            stored.extend(keys.into_iter().map(|key| (key, String::new())));
+            stored
+        };
+        if setting.is_list() {
+            writer.update(INHERITED_ENTRY, |it| {
+                Ok(serde_json::to_string(&with_masks(it)).expect("texts are JSON"))
+            })?;
+        }
+        writer.update(&setting.entry(), |it| match setting.is_list() && with_masks(it) != inherited(it) {
+            true => Err("another request has just changed the masks; nothing was changed".to_owned().into()),
+            false => Ok(content.to_owned()),
+        })
+    }
+
     /// Reads the members' votes from the confirmed metadata store. Returns whether all reachable members have registered.
     pub fn count_votes(&self) -> bool {
         let (metadata, placement) = (self.catalog().metadata(), self.catalog().placement());
@@ -322,9 +357,7 @@ impl ClusterView {
         };
         let is_complete = others.iter().all(|id| votes(id).is_some() || !self.is_reachable_broker(*id));
         let peers = Vec::from_iter(others.iter().map(|id| votes(id).unwrap_or_default()));
-        let inherited = metadata.get(INHERITED_ENTRY).and_then(|text| serde_json::from_str(text).ok());
-        self.settings()
-            .change_inheritance(|it| (it.inherited, it.peers) = (inherited.unwrap_or_default(), peers));
+        self.settings().change_inheritance(|it| (it.inherited, it.peers) = (inherited(&metadata), peers));
         is_complete
     }
 
@@ -375,8 +408,15 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::level::Level;
+    use tidemill_core::time::Clock;
+    use tidemill_net::gossip::RoleKind;
+    use tidemill_record::masks::Shown;
+    use tidemill_record::value::{MetadataValue, Value};
+
     use super::OnlineSetting::{History, HistoryDays, HistoryMask};
     use super::*;
+    use crate::{CatalogContents, Condition, Distribution, PartitionMap};
 
     /// A broker without the flag.
     const INHERITS: &str = "inherits";
@@ -486,5 +526,33 @@ mod tests {
         settings.set_own([(INHERITS_KEY.to_owned(), HistoryMask.name().to_owned())].into());
         settings.change_inheritance(|it| it.inherited = values("pin", "365"));
         assert_eq!(settings.history().masks.masked, ["iban", "pin"]);
+    }
+
+    #[test]
+    fn a_mask_that_is_removed_before_the_reconciler_runs_still_hides_older_records() {
+        let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
+        let view = Arc::new(ClusterView::new(String::new(), map));
+        view.level().raise(Level::RELEASE_0_4);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
+        view.leaders().note(PartitionId::FIRST, BrokerId(0), 1);
+        view.catalog().confirm(true);
+        let committer = Arc::clone(&view);
+        let commit = move |command: Vec<u8>| {
+            let (old, put) = (committer.catalog().metadata(), MetadataValue::take(&command).unwrap());
+            let revision = old.revision() as i64 + 1;
+            let kept = old.values().filter(|it| it.name != put.name);
+            let values = kept.chain((!put.content.is_empty()).then_some(MetadataValue { revision, ..put }));
+            let metadata = Some(Metadata::new(revision, values));
+            committer.catalog().learn_contents(CatalogContents { metadata, ..Default::default() }, false);
+        };
+        let writer = MetadataWriter::new(Arc::clone(&view), commit, Clock::system());
+        for content in ["card", "iban", ""] {
+            view.put_override(&writer, HistoryMask, content).unwrap();
+        }
+        view.count_votes();
+        let history = view.settings().history();
+        assert!(history.masks.is_empty());
+        let shown = ["card", "iban", "total"].map(|name| history.masks_at(PartitionId::FIRST, 1).of(name));
+        assert_eq!(shown, [Shown::Masked, Shown::Masked, Shown::Whole]);
     }
 }

@@ -39,7 +39,7 @@ pub struct LogEnds {
     pub positions: BTreeMap<PartitionId, i64>,
 }
 
-fn keys_of(masks: &Masks) -> BTreeSet<String> {
+pub(crate) fn keys_of(masks: &Masks) -> BTreeSet<String> {
     let masked = masks.masked.iter().map(|it| format!("{MASKED}{it}"));
     masked.chain(masks.left_out.iter().map(|it| format!("{LEFT_OUT}{it}"))).collect()
 }

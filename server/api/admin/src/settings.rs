@@ -184,7 +184,7 @@ impl ClusterSettings {
     pub(crate) fn apply(&self, Change { setting, value }: &Change) -> Result<(), MetadataError> {
         // An empty content would delete the entry.
         let content = value.as_deref().map_or("", |value| if value.is_empty() { "," } else { value });
-        self.metadata.update(&setting.entry(), |_| Ok(content.to_owned()))
+        self.view.put_override(&self.metadata, *setting, content)
     }
 
     /// The effective values before and after a change.
