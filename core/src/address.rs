@@ -17,10 +17,12 @@ pub const GRPC_PORT: u16 = 26_500;
 pub const HTTP_PORT: u16 = 9_600;
 
 /// A host name or IP address, and a port.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
-    host: String,
-    port: u16,
+    /// An IPv6 address has no brackets.
+    pub host: String,
+    /// 0 makes a listener choose a free port.
+    pub port: u16,
 }
 
 /// Why a text is not an address.

@@ -1,8 +1,7 @@
 //! Blocking connections to Kafka brokers. Every exchange has a deadline.
 
-use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Ipv6Addr, TcpStream, ToSocketAddrs};
+use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -14,6 +13,7 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use tidemill_core::ErrorContext;
+use tidemill_core::address::Address;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_sinks::Failure;
@@ -30,53 +30,27 @@ const BOOTSTRAP_SERVER_COUNT_MAX: usize = 16;
 const DEFAULT_PORT: u16 = 9092;
 const CLIENT_ID: &str = "tidemill";
 
-/// The host and port of a broker.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Address {
-    pub host: String,
-    pub port: u16,
+/// Parses the setting `url`. The error does not quote it, because it may contain a password.
+pub(crate) fn parse_servers(url: &str) -> Result<Vec<Address>, String> {
+    let parse = |text: &str| {
+        let text = Some(text.trim().trim_start_matches("kafka://")).filter(|it| !it.contains("://"))?;
+        Address::parse(text, Some(DEFAULT_PORT)).and_then(Address::reachable).ok()
+    };
+    let servers: Option<Vec<_>> = url.split(',').map(parse).collect();
+    servers.filter(|servers| servers.len() <= BOOTSTRAP_SERVER_COUNT_MAX).ok_or_else(|| {
+        format!(
+            "url must list 1 to {BOOTSTRAP_SERVER_COUNT_MAX} bootstrap servers as HOST:PORT, separated by commas; TLS and \
+             credentials have their own settings"
+        )
+    })
 }
 
-impl Address {
-    /// Parses the setting `url`. The error does not quote it, because it may contain a password.
-    pub(crate) fn parse_list(url: &str) -> Result<Vec<Self>, String> {
-        let servers: Option<Vec<Self>> = url.split(',').map(Self::parse).collect();
-        servers.filter(|servers| servers.len() <= BOOTSTRAP_SERVER_COUNT_MAX).ok_or_else(|| {
-            format!(
-                "url must list 1 to {BOOTSTRAP_SERVER_COUNT_MAX} bootstrap servers as HOST:PORT, separated by commas; TLS \
-                 and credentials have their own settings"
-            )
-        })
+fn open_stream(server: &Address) -> io::Result<TcpStream> {
+    let mut result = Err(io::Error::other("the host has no address"));
+    for address in (server.host.as_str(), server.port).to_socket_addrs()? {
+        result = result.or_else(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
     }
-
-    fn parse(text: &str) -> Option<Self> {
-        let text = text.trim();
-        let text = text.strip_prefix("kafka://").unwrap_or(text);
-        let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().ok().filter(|port| *port != 0)?),
-            None => (text, DEFAULT_PORT),
-        };
-        let is_name = !host.is_empty()
-            && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
-        let ipv6 =
-            || host.strip_prefix('[')?.strip_suffix(']').filter(|host| host.parse::<Ipv6Addr>().is_ok());
-        Some(Self { host: if is_name { host } else { ipv6()? }.to_owned(), port })
-    }
-
-    fn connect(&self) -> io::Result<TcpStream> {
-        let mut result = Err(io::Error::other("the host has no address"));
-        for address in (self.host.as_str(), self.port).to_socket_addrs()? {
-            result = result.or_else(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
-        }
-        result.and_then(|stream| stream.set_nodelay(true).map(|()| stream))
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, port } = self;
-        if host.contains(':') { write!(out, "[{host}]:{port}") } else { write!(out, "{host}:{port}") }
-    }
+    result.and_then(|stream| stream.set_nodelay(true).map(|()| stream))
 }
 
 /// The TLS settings. The files are read for each connection, so they can be replaced without a restart.
@@ -136,7 +110,7 @@ impl Connector {
     pub(crate) fn connect(&self, address: &Address) -> Result<Connection, Failure> {
         let connect = || -> Result<_, Failure> {
             let tls = self.tls.as_ref().map(|tls| tls.session(&address.host)).transpose()?;
-            let stream = address.connect().map_err(Failure::of)?;
+            let stream = open_stream(address).map_err(Failure::of)?;
             let mut socket = Socket { stream, clock: self.clock.clone(), deadline_ns: 0 };
             socket.set_timeout(CONNECT_TIMEOUT);
             let mut connection =

@@ -23,7 +23,7 @@ use tidemill_core::time::Clock;
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
-use self::connection::{Address, Connector, Tls};
+use self::connection::{Connector, Tls, parse_servers};
 use self::oauth::{Bearer, TokenSource};
 use self::producer::Producer;
 use self::sasl::{Login, Mechanism};
@@ -230,7 +230,7 @@ pub(crate) fn build(
     Environment { access, clock, .. }: &Environment,
 ) -> Result<Arc<dyn Target>, String> {
     let options: Options = options(settings)?;
-    let servers = Address::parse_list(&options.url)?;
+    let servers = parse_servers(&options.url)?;
     Ok(Arc::new(Kafka(Arc::new(Settings {
         connector: Connector::new(
             servers,

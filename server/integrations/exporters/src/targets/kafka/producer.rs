@@ -18,12 +18,13 @@ use kafka_protocol::messages::{
     BrokerId, CreateTopicsRequest, MetadataRequest, MetadataResponse, ProduceRequest, TopicName,
 };
 use kafka_protocol::records::{self, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
+use tidemill_core::address::Address;
 use tidemill_core::ids::PartitionId;
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
 use super::Settings;
-use super::connection::{Address, Connection};
+use super::connection::Connection;
 use crate::documents::{Document, Writer};
 use crate::rejections::{Rejection, WriteError};
 
