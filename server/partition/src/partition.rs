@@ -698,7 +698,7 @@ impl Partition {
             self.state.undelivered.tick(self.log.committed());
         }
         self.store_hints(now.monotonic_ns);
-        self.log.close_idle_readers();
+        self.log.close_readers(false);
         self.membership.join.tick(&mut self.hard_state, &mut self.consensus.raft);
         if !self.membership.join.is_checking_seed() && !self.membership.is_superseded() {
             self.consensus.raft.tick();

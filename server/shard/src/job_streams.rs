@@ -12,6 +12,7 @@ use super::{
 };
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::JOB_STREAM_COUNT_MAX;
+use tidemill_record::frame::encoded;
 
 /// The interval at which all streams are reopened on remote leaders.
 const REFRESH_NS: u64 = 5_000_000_000;
@@ -67,9 +68,7 @@ impl BrokerShard {
             }
         }
         if self.own_streams.len() < JOB_STREAM_COUNT_MAX {
-            let mut encoded = Vec::new();
-            frame.put(&mut encoded);
-            self.own_streams.insert(frame.stream_id, encoded);
+            self.own_streams.insert(frame.stream_id, encoded(&frame));
             for partition in partitions {
                 self.open_stream_at_leader(partition, frame.stream_id);
             }

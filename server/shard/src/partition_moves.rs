@@ -9,7 +9,8 @@ use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_raft::NodeId;
 use tidemill_record::ClusterIntent;
-use tidemill_record::value::{ClusterValue, Value};
+use tidemill_record::frame::encoded;
+use tidemill_record::value::ClusterValue;
 
 use super::BrokerShard;
 use super::failover::{Coordinator, FailoverHandle};
@@ -211,9 +212,7 @@ impl BrokerShard {
     }
 
     fn submit_value(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &ClusterValue<'_>) {
-        let mut bytes = Vec::new();
-        value.put(&mut bytes);
-        self.submit_to_catalog(context, PeerFrameKind::ClusterChange, intent.into(), &bytes);
+        self.submit_to_catalog(context, PeerFrameKind::ClusterChange, intent.into(), &encoded(value));
     }
 }
 

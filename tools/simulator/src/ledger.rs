@@ -13,7 +13,7 @@ use tidemill_record::{
     BpmnElementType, ErrorIntent, IncidentIntent, JobBatchIntent, JobIntent, MessageIntent,
     MessageSubscriptionIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent, ProcessIntent,
     ProcessMessageSubscriptionIntent, RecordType, RecordView, TimerIntent, TopicIntent, ValueType,
-    VariableIntent, message_pack_to_json, partition_of_key,
+    VariableIntent, packed_to_json, partition_of_key,
 };
 
 use super::messages::{Correlations, operation_of};
@@ -311,8 +311,7 @@ impl Ledger {
             return;
         }
         let value = ProcessInstanceCreationValue::take(record.body).expect("committed records can be read");
-        let mut json = String::new();
-        message_pack_to_json(value.variables.0, &mut json);
+        let json = packed_to_json(value.variables.0);
         let Some(operation) = number_in(&json, "\"op\":") else { return };
         let key = value.process_instance_key;
         let before = self.created.insert(operation, key);

@@ -16,7 +16,7 @@ use tidemill_record::value::{
 };
 use tidemill_record::{
     Document, MessageIntent, MessageStartEventSubscriptionIntent, ProcessInstanceIntent,
-    ProcessMessageSubscriptionIntent, RecordType, RecordView, RejectionType, ValueType, message_pack_to_json,
+    ProcessMessageSubscriptionIntent, RecordType, RecordView, RejectionType, ValueType, packed_to_json,
 };
 
 use crate::ledger::number_in;
@@ -53,9 +53,7 @@ impl Address {
 
 /// The client operation that published the message with these variables.
 pub fn operation_of(variables: Document<'_>) -> Option<i64> {
-    let mut json = String::new();
-    message_pack_to_json(variables.0, &mut json);
-    number_in(&json, "\"paid_by\":")
+    number_in(&packed_to_json(variables.0), "\"paid_by\":")
 }
 
 /// The messages and their receivers according to the committed records.

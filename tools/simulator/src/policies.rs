@@ -10,7 +10,7 @@ use tidemill_record::value::{
 };
 use tidemill_record::{
     CommandDistributionIntent, IdempotencyKeyIntent, JobIntent, JobPolicyIntent, ProcessInstanceIntent,
-    RecordType, RecordView, ValueType, message_pack_to_json,
+    RecordType, RecordView, ValueType, packed_to_json,
 };
 
 use crate::Counts;
@@ -138,9 +138,8 @@ impl Policies {
                 self.definitions.insert((partition, process.bpmn_process_id.to_owned()), header.key);
             }
             ValueType::ProcessInstanceCreation => {
-                let (created, mut json) =
-                    (ProcessInstanceCreationValue::take(body).expect(VALID), String::new());
-                message_pack_to_json(created.variables.0, &mut json);
+                let created = ProcessInstanceCreationValue::take(body).expect(VALID);
+                let json = packed_to_json(created.variables.0);
                 self.operations
                     .extend(number_in(&json, "\"op\":").map(|number| (created.process_instance_key, number)));
             }

@@ -1,17 +1,10 @@
 //! Compares and shows the values of variables.
 
 use serde_json::Value;
-use tidemill_record::message_pack_to_json;
+use tidemill_record::packed_to_json;
 
 /// The length above which a value is abbreviated in messages, characters.
 const SHOWN_CHARS_MAX: usize = 200;
-
-/// The JSON text of an encoded value.
-pub(crate) fn json_text(packed: &[u8]) -> String {
-    let mut text = String::new();
-    message_pack_to_json(packed, &mut text);
-    text
-}
 
 /// A JSON text that is equal for equal values, whatever the order of their members and the notation of their numbers.
 pub(crate) fn canonical(packed: &[u8]) -> String {
@@ -26,7 +19,7 @@ pub(crate) fn canonical(packed: &[u8]) -> String {
             _ => {}
         }
     }
-    let text = json_text(packed);
+    let text = packed_to_json(packed);
     // A value that is too deep for the parser stays as it is.
     serde_json::from_str(&text).map_or(text, |mut value| {
         normalize(&mut value);

@@ -52,9 +52,7 @@ pub fn report(outcome: &Outcome<'_>) -> String {
 
 /// Formats a value as JSON. Temporal values have the same format as in variables.
 pub fn json(value: &Value<'_>) -> String {
-    let mut encoded = Vec::new();
-    value.write_message_pack(&mut encoded);
-    Value::from_message_pack(&encoded).to_json()
+    Value::from_message_pack(&value.to_message_pack()).to_json()
 }
 
 fn string<'a>(text: &str) -> Value<'a> {

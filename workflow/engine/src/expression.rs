@@ -257,9 +257,7 @@ fn interval(value: &Value<'_>) -> Option<Interval> {
     if value.as_duration().is_none() && value.as_period().is_none() {
         return None;
     }
-    let mut packed = Vec::new();
-    value.write_message_pack(&mut packed);
-    Interval::parse(tidemill_record::message_pack::Reader::new(&packed).text()?)
+    Interval::parse(tidemill_record::message_pack::Reader::new(&value.to_message_pack()).text()?)
 }
 
 /// Evaluates the retries of a job.

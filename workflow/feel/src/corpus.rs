@@ -87,9 +87,8 @@ fn is_plain(value: &Value<'_>) -> bool {
     match value {
         Value::Null | Value::Boolean(_) | Value::String(_) => true,
         Value::Number(number) => {
-            let mut bytes = Vec::new();
-            value.write_message_pack(&mut bytes);
-            Value::from_message_pack(&bytes).as_decimal().map(Decimal::to_string) == Some(number.to_string())
+            Value::from_message_pack(&value.to_message_pack()).as_decimal().map(Decimal::to_string)
+                == Some(number.to_string())
         }
         Value::List(list) => list.items().iter().all(is_plain),
         Value::Context(context) => context.entries().iter().all(|(_, value)| is_plain(value)),

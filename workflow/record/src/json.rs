@@ -48,6 +48,13 @@ pub fn message_pack_to_json(bytes: &[u8], out: &mut String) {
     print(bytes, out, |printer| printer.value(Cursor { read: 0, written: 0 }, DEPTH_MAX));
 }
 
+/// Like [`message_pack_to_json`], but returns a new string.
+pub fn packed_to_json(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len() + bytes.len() / 4 + 8);
+    message_pack_to_json(bytes, &mut text);
+    text
+}
+
 /// Like [`message_pack_to_json`], but the large members of a map are looked up in a cache, and added to it.
 pub fn document_to_json(bytes: &[u8], cache: &mut JsonCache, out: &mut String) {
     let mut reader = Reader::new(bytes);

@@ -54,7 +54,7 @@ pub use enums::{
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;
-pub use json::{document_to_json, escape_json, message_pack_to_json};
+pub use json::{document_to_json, escape_json, message_pack_to_json, packed_to_json};
 pub use json_cache::JsonCache;
 pub use json_length::{JSON_BYTES_PER_BYTE_MAX, json_length};
 pub use json_text::{JsonError, json_to_message_pack};

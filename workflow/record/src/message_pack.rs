@@ -302,9 +302,7 @@ macro_rules! packed_field {
 }
 
 fn print_as_text(bytes: &[u8], out: &mut String) {
-    let mut text = String::new();
-    crate::message_pack_to_json(bytes, &mut text);
-    crate::escape_json(&text, out);
+    crate::escape_json(&crate::packed_to_json(bytes), out);
 }
 
 /// Accepts an object, or its JSON text in a string, which preserves the order of the members.

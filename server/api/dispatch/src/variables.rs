@@ -8,7 +8,6 @@ use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::JobValue;
 use tidemill_record::{
     JsonCache, JsonError, TRACEPARENT, TraceContext, document_to_json, json_length, json_to_message_pack,
-    message_pack_to_json,
 };
 
 use crate::error::invalid;
@@ -86,14 +85,6 @@ pub fn job_headers_text(job: &JobValue<'_>) -> String {
         text =
             format!(r#"{members}{separator}"{TRACEPARENT}":"{}"}}"#, trace.within(job.element_instance_key));
     }
-    text
-}
-
-/// A MessagePack value as JSON text.
-#[cold]
-pub fn value_text(value: tidemill_record::PackedValue<'_>) -> String {
-    let mut text = String::new();
-    message_pack_to_json(value.0, &mut text);
     text
 }
 

@@ -1,13 +1,13 @@
 //! Converts events to response messages.
 
 use tidemill_cluster::topology::{Broker, Health, Replica, Role, Topology};
-use tidemill_dispatch::variables::{document_text, value_text};
+use tidemill_dispatch::variables::document_text;
 use tidemill_dispatch::{ApiError, Event};
 use tidemill_record::value::{
     self, DecisionEvaluationValue, DeploymentValue, EvaluatedDecisionValue, MatchedRuleValue,
     ProcessInstanceCreationValue, ProcessInstanceResultValue,
 };
-use tidemill_record::{COMPATIBLE_VERSION, DecisionEvaluationIntent};
+use tidemill_record::{COMPATIBLE_VERSION, DecisionEvaluationIntent, packed_to_json};
 
 use crate::proto::gateway::deployment::Metadata;
 use crate::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
@@ -158,7 +158,7 @@ pub(crate) fn evaluation(event: &Event) -> Result<EvaluateDecisionResponse, ApiE
         decision_version: value.decision_version,
         decision_requirements_id: value.decision_requirements_id.to_owned(),
         decision_requirements_key: value.decision_requirements_key,
-        decision_output: if is_failed { String::new() } else { value_text(value.decision_output) },
+        decision_output: if is_failed { String::new() } else { packed_to_json(value.decision_output.0) },
         evaluated_decisions: value
             .evaluated_decisions
             .iter()
@@ -176,7 +176,7 @@ fn evaluated_decision(value: EvaluatedDecisionValue<'_>, event: &Event) -> Evalu
     let inputs = value.evaluated_inputs.iter().map(|input| EvaluatedDecisionInput {
         input_id: input.input_id.to_owned(),
         input_name: input.input_name.to_owned(),
-        input_value: value_text(input.input_value),
+        input_value: packed_to_json(input.input_value.0),
     });
     EvaluatedDecision {
         decision_key: value.decision_key,
@@ -184,7 +184,7 @@ fn evaluated_decision(value: EvaluatedDecisionValue<'_>, event: &Event) -> Evalu
         decision_name: value.decision_name.to_owned(),
         decision_version: value.decision_version,
         decision_type: value.decision_type.to_owned(),
-        decision_output: value_text(value.decision_output),
+        decision_output: packed_to_json(value.decision_output.0),
         matched_rules: value.matched_rules.iter().map(matched_rule).collect(),
         evaluated_inputs: inputs.collect(),
         tenant_id: event.tenant_id().to_owned(),
@@ -196,7 +196,7 @@ fn matched_rule(value: MatchedRuleValue<'_>) -> MatchedDecisionRule {
     let outputs = value.evaluated_outputs.iter().map(|output| EvaluatedDecisionOutput {
         output_id: output.output_id.to_owned(),
         output_name: output.output_name.to_owned(),
-        output_value: value_text(output.output_value),
+        output_value: packed_to_json(output.output_value.0),
     });
     MatchedDecisionRule {
         rule_id: value.rule_id.to_owned(),

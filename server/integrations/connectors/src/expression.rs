@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use serde_json::{Map, Value};
 use tidemill_feel::{Environment, Evaluator, Expression, Function, Scope, Variables, budget};
 use tidemill_model::connector_functions::FUNCTIONS;
-use tidemill_record::{json_to_message_pack, message_pack_to_json};
+use tidemill_record::{json_to_message_pack, packed_to_json};
 
 use crate::limits::CACHED_EXPRESSION_BYTES_MAX;
 
@@ -102,10 +102,8 @@ pub(crate) fn evaluate_with(
             functions.bind(name, tidemill_feel::Value::Function(Function::new(parameters.to_vec(), body)));
         }
         let value = Evaluator::new().evaluate_in(&expression, &variables, &functions, environment);
-        let (mut packed, mut json) = (Vec::new(), String::new());
-        value.map_err(|failure| failure.cause().to_owned())?.write_message_pack(&mut packed);
-        message_pack_to_json(&packed, &mut json);
-        Ok::<_, String>(json)
+        let packed = value.map_err(|failure| failure.cause().to_owned())?.to_message_pack();
+        Ok::<_, String>(packed_to_json(&packed))
     });
     if let Some(error) = variables.0.into_iter().find_map(|variable| variable.encoded.into_inner()?.err()) {
         return Err(error);

@@ -188,7 +188,7 @@ impl ReplicaLog {
         };
         self.journal.truncate_after(position);
         self.cache.truncate_after(last);
-        self.close_readers();
+        self.close_readers(true);
         Ok(())
     }
 
@@ -203,7 +203,7 @@ impl ReplicaLog {
         self.committed = self.committed.max(position.index);
         self.journal.set_committed(Index::new(self.committed));
         self.base = position;
-        self.close_readers();
+        self.close_readers(true);
     }
 
     /// An entry in the journal's format, or `None` if it is not cached.
@@ -290,17 +290,11 @@ impl ReplicaLog {
         self.catch_up_reads.is_busy()
     }
 
-    /// Closes the readers that have not been used since the last call.
-    pub(crate) fn close_idle_readers(&mut self) {
-        self.catch_up_reads.close_if_idle(false);
-        self.follower_reads.close_if_idle(false);
-        self.apply_reads.close_if_idle(false);
-    }
-
-    fn close_readers(&mut self) {
-        self.catch_up_reads.close_if_idle(true);
-        self.follower_reads.close_if_idle(true);
-        self.apply_reads.close_if_idle(true);
+    /// Closes the readers that have not been used since the last call, or all of them with `force`.
+    pub(crate) fn close_readers(&mut self, force: bool) {
+        self.catch_up_reads.close_if_idle(force);
+        self.follower_reads.close_if_idle(force);
+        self.apply_reads.close_if_idle(force);
     }
 
     /// Replaces a corrupt entry with a copy from another replica.
@@ -329,6 +323,6 @@ impl ReplicaLog {
             );
         }
         self.journal.on_rebuilt(done.ok());
-        self.close_readers();
+        self.close_readers(true);
     }
 }

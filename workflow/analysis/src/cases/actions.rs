@@ -5,6 +5,7 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 use tidemill_feel::{Environment, Zone};
 use tidemill_model::Process;
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
+use tidemill_record::packed_to_json;
 use tidemill_record::value::*;
 use tidemill_record::*;
 
@@ -17,7 +18,6 @@ use crate::limits::AUTOMATIC_ACTIONS_MAX;
 use crate::model::{Kind, Name};
 use crate::sandbox::{Observer, Rejection, Request, Sandbox};
 use crate::stubs;
-use crate::values::json_text;
 
 /// The time to live of a message in Camunda's Java client, ms.
 const MESSAGE_LIFETIME_MS: i64 = 3_600_000;
@@ -371,7 +371,7 @@ impl<'c> Session<'c> {
                     Kind::Decision,
                     decision_definition_id,
                     version_tag.as_deref(),
-                    &json_text(output),
+                    &packed_to_json(output),
                 )
             }
             Action::PublishMessage { name, correlation_key, variables, time_to_live, message_id } => {

@@ -3,13 +3,13 @@
 use hashbrown::HashMap;
 use tidemill_feel::{Environment, Evaluator, Expression, MessagePackMap, Value, WarningKind};
 use tidemill_model::{Element, ElementIndex, Process};
-use tidemill_record::BpmnElementType;
 use tidemill_record::message_pack::{put_map_header, put_text};
+use tidemill_record::{BpmnElementType, packed_to_json};
 
 use super::format::{Assertion, Expected, Packed, Property, Selector};
 use super::view::{Run, Task, View};
 use crate::check::wrong_call;
-use crate::values::{canonical, excerpt, excerpts, json_text};
+use crate::values::{canonical, excerpt, excerpts};
 
 type Checked = Result<(), String>;
 
@@ -381,7 +381,7 @@ impl<'f> Facts<'f> {
         match evaluator.evaluate(&parsed, &variables, &self.environment).map_err(|error| error.to_string())? {
             Value::Boolean(true) => {}
             result => {
-                let json = excerpt(&json_text(value), 0);
+                let json = excerpt(&packed_to_json(value), 0);
                 return Err(format!("`{text}` is {result}; the variable '{name}' is {json}"));
             }
         }

@@ -13,6 +13,7 @@ use tidemill_record::value::{
 };
 use tidemill_record::{
     BpmnElementType, Document, JobIntent, UserTaskIntent, ValueType, VariableDocumentUpdateSemantic,
+    packed_to_json,
 };
 
 use super::deployment::Deployment;
@@ -23,7 +24,7 @@ use crate::File;
 use crate::cases::{self, Runner};
 use crate::model::Model;
 use crate::sandbox::{Rejection, Request};
-use crate::values::{canonical, json_text};
+use crate::values::canonical;
 
 const SCHEMA: &str = "https://camunda.com/json-schema/cpt-test-cases/8.10/schema.json";
 
@@ -120,7 +121,7 @@ impl Writer<'_> {
         }
         if !variables.is_empty() {
             let variables: Value =
-                variables.into_iter().map(|(name, value)| (name, parsed(&json_text(value)))).collect();
+                variables.into_iter().map(|(name, value)| (name, parsed(&packed_to_json(value)))).collect();
             let instance = json!({"processDefinitionId": self.recording.process_id});
             let assertion = json!({"type": "ASSERT_VARIABLES", "processInstanceSelector": instance, "variables": variables});
             instructions.insert(instructions.len() - 1, assertion);
@@ -174,7 +175,8 @@ impl Writer<'_> {
         changed.map(|(_, command)| {
             let ClusterVariableValue { name, value, scope, .. } =
                 tidemill_record::value::Value::take(command).expect("it was encoded");
-            json!({"type": "SET_CLUSTER_VARIABLE", "name": name, "scope": scope.name(), "value": parsed(&json_text(value.0))})
+            let value = parsed(&packed_to_json(value.0));
+            json!({"type": "SET_CLUSTER_VARIABLE", "name": name, "scope": scope.name(), "value": value})
         })
     }
 }
@@ -227,7 +229,7 @@ fn parsed(text: &str) -> Value {
 impl Writer<'_> {
     fn variables(&self, document: Document<'_>) -> Value {
         let shown = document.entries().filter_map(|(name, value)| match self.masks.of(name) {
-            Shown::Whole => Some((name, parsed(&json_text(value)))),
+            Shown::Whole => Some((name, parsed(&packed_to_json(value)))),
             Shown::Masked => Some((name, parsed(MASKED_VALUE))),
             Shown::LeftOut => None,
         });

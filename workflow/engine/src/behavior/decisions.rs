@@ -141,7 +141,7 @@ fn unreadable(decision_id: &str) -> Evaluation {
     let message =
         format!("Expected to evaluate decision '{decision_id}', but its requirements graph cannot be read");
     let failure = Some((decision_id.to_owned(), message));
-    Evaluation { evaluated: ListBuffer::default(), output: packed(&Value::Null), failure }
+    Evaluation { evaluated: ListBuffer::default(), output: Value::Null.to_message_pack(), failure }
 }
 
 fn run(
@@ -192,12 +192,6 @@ fn charge_item(texts: &[&str], value: &[u8]) {
     budget::allocate(2 * (value.len() + texts.iter().map(|text| text.len()).sum::<usize>()));
 }
 
-fn packed(value: &Value<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
-    value.write_message_pack(&mut out);
-    out
-}
-
 fn list(state: &State, requirements_key: i64, outcome: &Outcome<'_>) -> ListBuffer {
     let mut list = ListBuffer::default();
     for element in &outcome.evaluated {
@@ -210,7 +204,7 @@ fn put_element(state: &State, requirements_key: i64, element: &EvaluatedElement<
     let row = element.decision.and_then(|_| state.decision_of(requirements_key, element.id));
     let (mut inputs, mut rules) = (ListBuffer::default(), ListBuffer::default());
     for evaluated in &element.inputs {
-        let value = packed(&evaluated.value);
+        let value = evaluated.value.to_message_pack();
         charge_item(&[&evaluated.input.id, &evaluated.input.name], &value);
         inputs.push(&EvaluatedInputValue {
             input_id: &evaluated.input.id,
@@ -221,7 +215,7 @@ fn put_element(state: &State, requirements_key: i64, element: &EvaluatedElement<
     for matched in &element.matched_rules {
         put_rule(matched, &mut rules);
     }
-    let output = packed(&element.output);
+    let output = element.output.to_message_pack();
     charge_item(&[element.id, element.name], &output);
     out.push(&EvaluatedDecisionValue {
         decision_id: element.id,
@@ -239,7 +233,7 @@ fn put_element(state: &State, requirements_key: i64, element: &EvaluatedElement<
 fn put_rule(matched: &MatchedRule<'_>, out: &mut ListBuffer) {
     let mut outputs = ListBuffer::default();
     for evaluated in &matched.outputs {
-        let value = packed(&evaluated.value);
+        let value = evaluated.value.to_message_pack();
         charge_item(&[&evaluated.output.id, &evaluated.output.label], &value);
         outputs.push(&EvaluatedOutputValue {
             output_id: &evaluated.output.id,

@@ -33,9 +33,7 @@ pub(super) struct ItemCommand {
 
 impl ItemCommand {
     fn new<'a>(key: i64, value_type: ValueType, intent: impl Into<Intent>, value: &impl Value<'a>) -> Self {
-        let mut bytes = Vec::new();
-        value.put(&mut bytes);
-        Self { key, value_type, intent: intent.into(), value: bytes, mapping: Mapping::default() }
+        Self { key, value_type, intent: intent.into(), value: encoded(value), mapping: Mapping::default() }
     }
 }
 

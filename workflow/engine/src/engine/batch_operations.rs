@@ -5,6 +5,7 @@
 //! and nothing is left out, whenever a leader fails.
 
 use tidemill_base::ids::PartitionId;
+use tidemill_record::frame::encoded;
 use tidemill_record::value::{
     BatchOperationExecutionValue, BatchOperationLifecycleValue, IncidentValue, Value,
 };
@@ -194,9 +195,7 @@ impl Engine {
         let (intent, reason) =
             if step == Step::Stop { (Lifecycle::Suspend, reason.as_str()) } else { (Lifecycle::Resume, "") };
         let canary_items = if step == Step::Stop { row.lifecycle.canary_items } else { 0 };
-        let value = BatchOperationLifecycleValue { canary_items, reason, ..row.lifecycle };
-        let mut bytes = Vec::new();
-        value.put(&mut bytes);
+        let bytes = encoded(&BatchOperationLifecycleValue { canary_items, reason, ..row.lifecycle });
         let command = Command::internal(ValueType::BatchOperationLifecycleManagement, intent, &bytes);
         self.run_client_command(&command, log, effects);
     }
@@ -327,8 +326,7 @@ impl Engine {
     /// Repeats the last resumption on this partition only. Failures are counted from a resumption on.
     fn restart_failure_count(&mut self, key: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let row = self.state.batch_lifecycle(key).expect("it has a step to do");
-        let mut bytes = Vec::new();
-        row.lifecycle.put(&mut bytes);
+        let bytes = encoded(&row.lifecycle);
         let value = BatchOperationLifecycleValue::take(&bytes).expect("it was just encoded");
         let mut context = self.context_for(log, effects, execution_header());
         context.event(key, ValueType::BatchOperationLifecycleManagement, Lifecycle::Resumed, &value);

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use tidemill_base::level::{Capability, Level};
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
+use tidemill_record::frame::encoded;
 use tidemill_record::value::{DeadEndValue, Value};
 use tidemill_record::{DeadEndIntent, StuckReason, ValueType};
 
@@ -187,9 +188,7 @@ impl Engine {
         } else {
             with_reason(state, &definition, row, own)
         };
-        let mut bytes = Vec::new();
-        mark.put(&mut bytes);
-        Verdict::DeadEnd(bytes)
+        Verdict::DeadEnd(encoded(&mark))
     }
 
     /// Writes and applies an event. Returns false if it does not fit into the entry.

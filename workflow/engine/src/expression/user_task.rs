@@ -75,9 +75,7 @@ pub fn date_time(
         Value::Null => Some(String::new()),
         Value::String(text) => Some(text.to_string()),
         _ if value.kind() == ResultType::DateTime => {
-            let mut packed = Vec::new();
-            value.write_message_pack(&mut packed);
-            tidemill_record::message_pack::Reader::new(&packed).text().map(str::to_owned)
+            tidemill_record::message_pack::Reader::new(&value.to_message_pack()).text().map(str::to_owned)
         }
         _ => None,
     })?;

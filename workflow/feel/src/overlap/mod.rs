@@ -44,9 +44,7 @@ struct Candidates(BTreeMap<String, Vec<u8>>);
 
 impl Candidates {
     fn add(&mut self, text: String, value: &Value<'_>) {
-        let mut out = Vec::new();
-        value.write_message_pack(&mut out);
-        self.0.insert(text, out);
+        self.0.insert(text, value.to_message_pack());
     }
 
     fn add_flags(&mut self) {

@@ -36,6 +36,13 @@ impl Value<'_> {
         self.write_at_depth(out, 0);
     }
 
+    /// Like [`Self::write_message_pack`], but returns a new buffer.
+    pub fn to_message_pack(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.write_message_pack(&mut out);
+        out
+    }
+
     fn write_at_depth(&self, out: &mut Vec<u8>, depth: u32) {
         budget::charge(16);
         budget::allocate(8);

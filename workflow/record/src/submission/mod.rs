@@ -11,7 +11,7 @@ use tidemill_base::InvalidValue;
 use crate::masks::{MASKED_VALUE, Masks, Shown};
 use crate::message_pack::{Reader, Token, items};
 use crate::value::UserTaskValue;
-use crate::{Document, escape_json, message_pack_to_json, task_headers};
+use crate::{Document, escape_json, packed_to_json, task_headers};
 
 pub use merge::{MergeError, is_same_value};
 
@@ -151,11 +151,6 @@ impl<'a> Submission<'a> {
 /// The JSON that the history keeps of a completion. Without a submission, each of the variables is a field.
 pub fn masked_json(task: &UserTaskValue<'_>, masks: &Masks) -> String {
     let UserTaskValue { submission, variables, custom_headers, .. } = *task;
-    let json = |value: &[u8]| {
-        let mut text = String::new();
-        message_pack_to_json(value, &mut text);
-        text
-    };
     let whole = |name: &str, value: &str| {
         let mut quoted = String::new();
         escape_json(name, &mut quoted);
@@ -176,11 +171,17 @@ pub fn masked_json(task: &UserTaskValue<'_>, masks: &Masks) -> String {
             // The engine has replaced this variable.
             let replaced = task_headers::text(custom_headers, task_headers::COMPLETED_BY_VARIABLE);
             fields.retain(|it| Some(it.variable) != replaced);
-            [fields, shown]
-                .map(|entries| list(entries.iter().map(|it| (it.variable, json(it.encoded))).collect()))
+            [fields, shown].map(|entries| {
+                list(entries.iter().map(|it| (it.variable, packed_to_json(it.encoded))).collect())
+            })
         }
         Err(_) => [
-            list(variables.entries().map(|(name, value)| (name, whole(name, &json(value)))).collect()),
+            list(
+                variables
+                    .entries()
+                    .map(|(name, value)| (name, whole(name, &packed_to_json(value))))
+                    .collect(),
+            ),
             String::new(),
         ],
     };

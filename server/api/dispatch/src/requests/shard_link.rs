@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use tidemill_core::limits::{FRAME_BYTES_MAX, WAITING_COMMAND_COUNT_MAX, WAITING_COMMANDS_BYTES_MAX};
 use tidemill_core::ring::{ClaimError, Producer};
 use tidemill_record::SliceOut;
-use tidemill_record::frame::FrameKind;
+use tidemill_record::frame::{FrameKind, encoded};
 use tidemill_record::value::Value;
 
 use crate::commands::Lane;
@@ -135,10 +135,8 @@ impl Link {
         value: &impl Value<'v>,
         request_id: Option<i64>,
     ) -> Result<(), SendError> {
-        let mut bytes = Vec::new();
-        value.put(&mut bytes);
         let line = if request_id.is_some() { &mut self.normal } else { &mut self.reserved };
-        line.push(Waiting { kind: kind as u32, request_id, bytes })
+        line.push(Waiting { kind: kind as u32, request_id, bytes: encoded(value) })
     }
 
     /// Sends queued frames until the ring is full. `is_wanted` returns whether a client still waits for a request.

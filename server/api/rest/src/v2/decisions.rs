@@ -4,10 +4,9 @@ use axum::Json;
 use serde::{Deserialize, Serialize};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::EvaluateDecision;
-use tidemill_dispatch::variables::value_text;
 use tidemill_dispatch::{Event, call};
-use tidemill_record::DecisionEvaluationIntent;
 use tidemill_record::value::{DecisionEvaluationValue, EvaluatedDecisionValue, MatchedRuleValue};
+use tidemill_record::{DecisionEvaluationIntent, packed_to_json};
 use utoipa::ToSchema;
 
 use super::non_empty;
@@ -101,7 +100,7 @@ impl From<MatchedRuleValue<'_>> for MatchedRule {
         let outputs = rule.evaluated_outputs.iter().map(|output| EvaluatedOutput {
             output_id: output.output_id.to_owned(),
             output_name: output.output_name.to_owned(),
-            output_value: value_text(output.output_value),
+            output_value: packed_to_json(output.output_value.0),
             rule_id: rule.rule_id.to_owned(),
             rule_index: rule.rule_index,
         });
@@ -122,14 +121,14 @@ fn evaluated_decision(
     let inputs = decision.evaluated_inputs.iter().map(|input| EvaluatedInput {
         input_id: input.input_id.to_owned(),
         input_name: input.input_name.to_owned(),
-        input_value: value_text(input.input_value),
+        input_value: packed_to_json(input.input_value.0),
     });
     EvaluatedDecision {
         decision_definition_id: decision.decision_id.to_owned(),
         decision_definition_name: decision.decision_name.to_owned(),
         decision_definition_version: decision.decision_version,
         decision_definition_type: decision.decision_type.to_owned(),
-        output: value_text(decision.decision_output),
+        output: packed_to_json(decision.decision_output.0),
         tenant_id: event.tenant_id().to_owned(),
         matched_rules: decision.matched_rules.iter().map(MatchedRule::from).collect(),
         evaluated_inputs: inputs.collect(),
@@ -168,7 +167,7 @@ async fn evaluate(
             .collect(),
         failed_decision_definition_id: non_empty(value.failed_decision_id),
         failure_message: non_empty(value.evaluation_failure_message),
-        output: if is_failed { String::new() } else { value_text(value.decision_output) },
+        output: if is_failed { String::new() } else { packed_to_json(value.decision_output.0) },
         tenant_id: event.tenant_id().to_owned(),
     }))
 }

@@ -15,7 +15,7 @@ use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
 use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, Zone, budget};
 use tidemill_record::masks::{self, Masks};
 use tidemill_record::query::{GetCamundaContext, GetVariables};
-use tidemill_record::{json_to_message_pack, message_pack_to_json};
+use tidemill_record::{json_to_message_pack, packed_to_json};
 use utoipa::ToSchema;
 
 use super::raw;
@@ -188,15 +188,13 @@ fn evaluated_in_budget(
     }
     let mut evaluator = Evaluator::new();
     let value = property.evaluate(&mut evaluator, variables, environment).map_err(|error| refused(&error))?;
-    let (mut packed, mut json) = (Vec::new(), String::new());
-    value.write_message_pack(&mut packed);
+    let packed = value.to_message_pack();
     // A byte can become six in JSON.
     budget::allocate(5 * packed.len());
-    message_pack_to_json(&packed, &mut json);
     let warnings = evaluator.warnings().iter().map(|warning| Warning { message: warning.to_string() });
     let warnings = warnings.collect();
     Ok(ExpressionResponse {
-        result: raw(json)?,
+        result: raw(packed_to_json(&packed))?,
         warnings,
         expression: text.to_owned(),
         referenced_secrets: [],

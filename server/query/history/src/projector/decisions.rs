@@ -1,9 +1,9 @@
 //! DECISION_EVALUATION: each decision that was evaluated is a row.
 
 use tidemill_record::value::{DecisionEvaluationValue, EvaluatedDecisionValue, Value};
-use tidemill_record::{DecisionEvaluationIntent as Intent, RecordView, escape_json};
+use tidemill_record::{DecisionEvaluationIntent as Intent, RecordView, escape_json, packed_to_json};
 
-use super::{Projected, Projector, json_of, some};
+use super::{Projected, Projector, some};
 use crate::draft::{Ended, Stored};
 use crate::row::{Row, Text};
 use crate::sampling::Level;
@@ -40,7 +40,7 @@ impl Projector {
                 root_decision: value.decision_key,
                 evaluated: header.timestamp,
                 failure: if has_failed { value.evaluation_failure_message.into() } else { Text::default() },
-                result: json_of(decision.decision_output.0).into(),
+                result: packed_to_json(decision.decision_output.0).into(),
                 state: if has_failed { FAILED } else { EVALUATED },
                 inputs: inputs(&decision),
                 rules: rules(&decision),
@@ -75,7 +75,7 @@ fn list(items: impl Iterator<Item = String>) -> Text {
 
 fn inputs(decision: &EvaluatedDecisionValue<'_>) -> Text {
     list(decision.evaluated_inputs.iter().map(|input| {
-        let value = json_of(input.input_value.0);
+        let value = packed_to_json(input.input_value.0);
         let [id, name, value] = [input.input_id, input.input_name, &value].map(quoted);
         format!(r#"{{"inputId":{id},"inputName":{name},"inputValue":{value}}}"#)
     }))
@@ -85,7 +85,7 @@ fn rules(decision: &EvaluatedDecisionValue<'_>) -> Text {
     list(decision.matched_rules.iter().map(|rule| {
         let of_rule = format!(r#""ruleId":{},"ruleIndex":{}"#, quoted(rule.rule_id), rule.rule_index);
         let outputs = list(rule.evaluated_outputs.iter().map(|output| {
-            let value = json_of(output.output_value.0);
+            let value = packed_to_json(output.output_value.0);
             let [id, name, value] = [output.output_id, output.output_name, &value].map(quoted);
             format!(r#"{{"outputId":{id},"outputName":{name},"outputValue":{value},{of_rule}}}"#)
         }));

@@ -19,7 +19,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{HistoryDeletionValue, Value};
 use tidemill_record::{
     HistoryDeletionIntent, KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView,
-    ValueType, partition_of_key,
+    ValueType, packed_to_json, partition_of_key,
 };
 use twox_hash::XxHash3_64;
 
@@ -170,16 +170,9 @@ impl Projector {
     }
 }
 
-/// MessagePack as JSON text.
-fn json_of(packed: &[u8]) -> String {
-    let mut text = String::with_capacity(packed.len() + packed.len() / 4 + 8);
-    tidemill_record::message_pack_to_json(packed, &mut text);
-    text
-}
-
 /// A document as JSON text; empty for an empty document.
 fn json(document: tidemill_record::Document<'_>) -> Text {
-    if document.is_empty() { Text::default() } else { json_of(document.0).into() }
+    if document.is_empty() { Text::default() } else { packed_to_json(document.0).into() }
 }
 
 /// A list of texts as JSON; empty for an empty list.

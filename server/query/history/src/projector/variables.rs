@@ -1,9 +1,9 @@
 //! Variables.
 
 use tidemill_record::value::{Value, VariableDocumentValue, VariableItemValue, VariableValue};
-use tidemill_record::{RecordView, VariableIntent};
+use tidemill_record::{RecordView, VariableIntent, packed_to_json};
 
-use super::{Projected, Projector, json_of};
+use super::{Projected, Projector};
 use crate::draft::Stored;
 use crate::row::Row;
 use crate::tables::Variable;
@@ -35,7 +35,7 @@ impl Projector {
             }
             // A variable from before it was left out must not keep an outdated value.
             Shown::Masked | Shown::LeftOut => MASKED_VALUE.to_owned(),
-            Shown::Whole => json_of(value.value.0),
+            Shown::Whole => packed_to_json(value.value.0),
         };
         // The estimate of the instance's size uses the values of records, which are the same whenever a list is written.
         let mut bytes = value.value.0.len();
@@ -71,7 +71,7 @@ impl Projector {
         if let (Shown::Whole, Ok(index)) = (self.shown(record, value.name), usize::try_from(value.index)) {
             let items = self.draft.items.entry(key).or_default();
             items.instance = value.process_instance_key;
-            items.changes.push((index, json_of(value.value.0)));
+            items.changes.push((index, packed_to_json(value.value.0)));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use tidemill_feel::budget;
 use tidemill_model::encoding;
 use tidemill_record::message_pack::{NIL, Reader, Token, is_object, items};
 use tidemill_record::submission::is_same_value;
-use tidemill_record::{Document, json_to_message_pack, message_pack_to_json};
+use tidemill_record::{Document, json_to_message_pack, packed_to_json};
 
 use super::rules::{Checker, Rules};
 
@@ -202,7 +202,7 @@ impl<'a> Field<'a> {
                         || old.any(|old| self.permits_object(Some(old), row, depth))
                 })
             }
-            (None, Some(NIL)) => ["null", "false", "\"\"", "[]"].contains(&json(new).as_str()),
+            (None, Some(NIL)) => ["null", "false", "\"\"", "[]"].contains(&packed_to_json(new).as_str()),
             (None, Some(initial)) => NO_FIELD.permits(Some(initial), new, depth + 1),
             (None, None) if self.members.is_empty() && !self.is_list => false,
             _ if is_object(new) => !self.is_list && self.permits_object(stored, new, depth),
@@ -249,12 +249,6 @@ impl<'a> Field<'a> {
             self.member(name).permits(stored.get(name).copied(), value, depth)
         }) && old.keys().all(|removed| self.member(removed).is_editable())
     }
-}
-
-fn json(value: &[u8]) -> String {
-    let mut text = String::new();
-    message_pack_to_json(value, &mut text);
-    text
 }
 
 #[cfg(test)]

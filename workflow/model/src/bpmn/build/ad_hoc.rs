@@ -56,8 +56,7 @@ impl Builder<'_> {
                     }
                 }
             }
-            let mut encoded = Vec::new();
-            Value::List(descriptions.into()).write_message_pack(&mut encoded);
+            let encoded = Value::List(descriptions.into()).to_message_pack();
             budget::allocate(encoded.len());
             let ad_hoc = self.elements[index.index()].ad_hoc.as_mut().expect("set with the node");
             ad_hoc.elements_variable = encoded.into();

@@ -13,11 +13,13 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{ChangeClusterVariable, check_cluster_variable_name};
 use tidemill_dispatch::error::foreign_tenant;
 use tidemill_dispatch::tenant::{Tenants, check_tenant, public_id};
-use tidemill_dispatch::variables::{document_text, value_text};
+use tidemill_dispatch::variables::document_text;
 use tidemill_dispatch::{RequestContext, call, query, topics};
 use tidemill_record::query::ListClusterVariables;
 use tidemill_record::value::ClusterVariableValue;
-use tidemill_record::{ClusterVariableIntent as Intent, ClusterVariableScope as Scope, DEFAULT_TENANT};
+use tidemill_record::{
+    ClusterVariableIntent as Intent, ClusterVariableScope as Scope, DEFAULT_TENANT, packed_to_json,
+};
 use utoipa::ToSchema;
 
 use super::{Done, raw};
@@ -150,7 +152,7 @@ async fn change(
     };
     let event = call(ChangeClusterVariable { intent, tenant_id, name, value, metadata }, context).await?;
     let stored: ClusterVariableValue<'_> = event.value()?;
-    let (value, metadata) = (value_text(stored.value), raw(document_text(stored.metadata.0))?);
+    let (value, metadata) = (packed_to_json(stored.value.0), raw(document_text(stored.metadata.0))?);
     Ok(Json(response(stored.name.to_owned(), stored.scope, event.tenant_id(), value, metadata)))
 }
 
