@@ -263,7 +263,8 @@ def invalid():
         return {"type": "kafka", "url": f"127.0.0.1:{listener.getsockname()[1]}"}
 
     valid, login = {"type": "kafka", "url": free_address()}, {"username": "a", "password": {"env": "SINK_A"}}
-    urls = ("", f"{valid['url']},", "127.0.0.1:0", "127.0.0.1:99999", "::1", "ssl://127.0.0.1:1", "a:hunter2@127.0.0.1:1")
+    urls = ("", f"{valid['url']},", "127.0.0.1:0", "127.0.0.1:99999", "ssl://127.0.0.1:1", "a:hunter2@127.0.0.1:1")
+    urls += ("::1", "::1:9092", "[::1]9092")
     cases = [
         *(({"url": url}, "HOST:PORT") for url in urls),
         ({"single-topic": "a b"}, "single-topic must be"),

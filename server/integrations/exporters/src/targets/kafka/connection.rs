@@ -34,7 +34,9 @@ const CLIENT_ID: &str = "tidemill";
 pub(crate) fn parse_servers(url: &str) -> Result<Vec<Address>, String> {
     let parse = |text: &str| {
         let text = Some(text.trim().trim_start_matches("kafka://")).filter(|it| !it.contains("://"))?;
-        Address::parse(text, Some(DEFAULT_PORT)).and_then(Address::reachable).ok()
+        let server = Address::parse(text, Some(DEFAULT_PORT)).and_then(Address::reachable).ok()?;
+        // Without brackets, the port in `::1:9092` would be read as a part of the host.
+        (!server.host.contains(':') || text.ends_with(']') || text.contains("]:")).then_some(server)
     };
     let servers: Option<Vec<_>> = url.split(',').map(parse).collect();
     servers.filter(|servers| servers.len() <= BOOTSTRAP_SERVER_COUNT_MAX).ok_or_else(|| {
