@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
@@ -199,6 +200,14 @@ class Broker(Api):
 
     def log_lines(self, *parts: str) -> list[str]:
         return [line for line in self.log().splitlines() if all(part in line for part in parts)]
+
+    def record_page(self, partition: int, position: int, topic: str = "default") -> list[str]:
+        """Through a follower, a page is empty only if the leaders have no further records either."""
+        read = partial(super().record_page, partition, position, topic)
+        leaders = [it for it in self.followed.brokers if it.is_running()] if self.followed else []
+        if any(Api(it.http, self.headers, self.tls).record_page(partition, position, topic) for it in leaders):
+            return eventually(f"the replication of position {position} in partition {partition}", read)
+        return read()
 
     def leader_metric(self, name: str, *labels: str) -> float:
         """Like `metric`, for one that only the leaders of partitions report."""
