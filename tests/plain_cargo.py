@@ -8,6 +8,7 @@ import sys
 
 from tests.examples.dependencies import source_files
 from tests.harness import ROOT, TARGET, Suite, contains, expect, same, tidemill
+from tests.runner.step import SHARED_NAME
 
 suite = Suite("plain cargo")
 COPY = TARGET / "plain-cargo" / "tidemill"
@@ -15,13 +16,17 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in 
 
 
 def cargo(*arguments, **options):
-    return subprocess.run(["cargo", *arguments, "--locked"], cwd=COPY, env=ENVIRONMENT, text=True, check=True, **options)
+    """Yields the lines of the command's output, and fails if the command does."""
+    command = ["cargo", *arguments, "--locked"]
+    with subprocess.Popen(command, cwd=COPY, env=ENVIRONMENT, text=True, stdout=subprocess.PIPE, **options) as process:
+        yield from process.stdout
+    expect(process.returncode == 0, f"{' '.join(command)} failed with exit code {process.returncode}")
 
 
 def compiled_libraries(*arguments):
     """Maps each library that the command compiles to its profile."""
-    output = cargo(*arguments, "--message-format", "json-render-diagnostics", stdout=subprocess.PIPE).stdout
-    compiled = [it for it in map(json.loads, output.splitlines()) if it.get("fresh") is False]
+    output = cargo(*arguments, "--message-format", "json-render-diagnostics")
+    compiled = [it for it in map(json.loads, output) if it.get("fresh") is False]
     return {it["target"]["name"]: it["profile"] for it in compiled if not it["executable"]}
 
 
@@ -35,7 +40,10 @@ def build():
 @suite.check("cargo test compiles no library again, and passes")
 def test():
     libraries = compiled_libraries("test", "--no-run")
-    cargo("test", "--no-fail-fast", "--quiet")
+    for line in cargo("test", "--no-fail-fast", "--quiet", stderr=subprocess.STDOUT):
+        # The copy has no optional test data on purpose, so the runner must not count these skips.
+        if not (line.startswith("SKIP ") and f": needs {SHARED_NAME}" in line):
+            print(line, end="", flush=True)
     same(libraries, {})
 
 
