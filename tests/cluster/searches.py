@@ -1,7 +1,10 @@
 """Searches over several brokers: each of them answers for all, and names what nobody can answer for."""
 
+import os
 
 from tests.harness import ORDER, eventually, same
+
+from .absences import end_of, first_of
 
 COUNT = 60
 
@@ -66,7 +69,14 @@ def behind(cluster, _):
     cluster.wait_for_leaders(brokers=cluster.brokers[:2])
     for key in ended:
         asked.run("cancel", key)
-    keys = {asked.create("order", {"text": "x" * 16_000}) for _ in range(900)}
+    canceled = max(end_of(broker, 1) for broker in cluster.others(away))
+    keys = set()
+
+    def is_compacted():
+        keys.update(asked.create("order", {"text": os.urandom(8_000).hex()}) for _ in range(300))
+        return all(first_of(broker, 1) > canceled for broker in cluster.others(away))
+
+    eventually("the compaction of the log", is_compacted)
     away.start()
     eventually("the copy of the history", lambda: away.log_lines("copying the history from"))
     # What it leads it answers itself.
