@@ -45,6 +45,7 @@ mod listeners;
 mod memory_limits;
 mod message_correlations;
 mod messages;
+mod migrated_messages;
 mod migrations;
 mod modifications;
 mod moves;

@@ -135,6 +135,8 @@ capabilities! {
         ClockRepair,
         /// A subscription that is delayed on its way still gets the messages of its time.
         DelayedSubscriptions,
+        /// A subscription that is migrated during a correlation records the process that the message was sent to.
+        MigratedCorrelations,
         /// An instance and those that it has called catch up in one order, including signals and racing events.
         SharedDeferrals,
         /// Partition 1 schedules the job limits of all topics, including named limits and those of hosts.

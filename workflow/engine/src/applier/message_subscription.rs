@@ -87,7 +87,7 @@ fn rejected(context: &mut ApplierContext<'_, '_>) {
     let value: MessageSubscriptionValue<'_> = context.value();
     answered(context.state, Pending::Correlating, row_key(&value));
     let state = &mut *context.state;
-    state.correlated.remove(&mut state.undo, (value.message_key, text_hash_wide(value.bpmn_process_id)));
+    state.correlated.remove(&mut state.undo, (value.message_key, text_hash_wide(value.receiving_process())));
     remove(context, &value);
 }
 
@@ -105,10 +105,13 @@ pub fn ended_uncorrelated(context: &mut ApplierContext<'_, '_>) {
     };
     answered(context.state, Pending::Correlating, row_key(&uncorrelated));
     let state = &mut *context.state;
-    state
-        .correlated
-        .remove(&mut state.undo, (uncorrelated.message_key, text_hash_wide(uncorrelated.bpmn_process_id)));
+    state.correlated.remove(
+        &mut state.undo,
+        (uncorrelated.message_key, text_hash_wide(uncorrelated.receiving_process())),
+    );
     remove(context, &uncorrelated);
+    let bpmn_process_id = context.state.next_recipient(&uncorrelated);
+    let uncorrelated = MessageSubscriptionValue { bpmn_process_id, ..uncorrelated };
     retained_messages::retain_uncorrelated(context.state, &uncorrelated, context.record.header.timestamp);
 }
 

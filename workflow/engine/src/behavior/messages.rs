@@ -138,6 +138,7 @@ pub fn correlating(
         keeps_messages: message.kept_at >= 0 && subscription.root_key >= 0,
         variables: message.variables,
         message_business_id: message.business_id,
+        receiving_process_id: "",
         ..*subscription
     };
     let intent = MessageSubscriptionIntent::Correlating;
@@ -177,9 +178,10 @@ pub fn end_uncorrelated(
     shown: &MessageSubscriptionValue<'_>,
 ) {
     let (name, correlation_key) = (uncorrelated.message_name, uncorrelated.correlation_key);
+    let recipient = context.state.next_recipient(uncorrelated);
     let is_other = |row: &MessageSubscriptionRow<'_>| {
         let other = row.decoded();
-        other.bpmn_process_id == uncorrelated.bpmn_process_id
+        other.bpmn_process_id == recipient
             && other.element_instance_key != uncorrelated.element_instance_key
             && other.accepts(uncorrelated.message_business_id)
     };
@@ -203,12 +205,7 @@ pub fn end_uncorrelated(
             context.event(key, value_type, intent, shown);
         }
         if !has_others {
-            start_instance(
-                context,
-                &uncorrelated.message(),
-                uncorrelated.message_key,
-                uncorrelated.bpmn_process_id,
-            );
+            start_instance(context, &uncorrelated.message(), uncorrelated.message_key, recipient);
         }
     });
     if let Some((key, bytes)) = free {

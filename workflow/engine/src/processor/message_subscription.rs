@@ -165,8 +165,11 @@ pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
     let (_, bytes) = find_correlating(context, &value, "reject", body)?;
     let uncorrelated = ending(&bytes, &value);
-    // As in Zeebe, the event has the value of the command.
+    // As in Zeebe, the event has the value of the command. Its process id may be older than a migration.
+    let source = if uncorrelated.receiving_process_id.is_empty() { &value } else { &uncorrelated };
     let shown = MessageSubscriptionValue {
+        bpmn_process_id: source.bpmn_process_id,
+        receiving_process_id: uncorrelated.receiving_process_id,
         business_id: uncorrelated.business_id,
         keeps_messages: uncorrelated.keeps_messages,
         root_key: uncorrelated.root_key,
@@ -236,7 +239,13 @@ pub fn migrate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     let (key, bytes) = find(context, &value, "migrate message", body)?;
     let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let row = context.state.message_subscription(value.element_instance_key, value.message_name);
+    let keeps_receiver = row.is_some_and(|row| row.correlating)
+        && context.level.has(Capability::MigratedCorrelations)
+        && (value.bpmn_process_id != subscription.bpmn_process_id
+            || !subscription.receiving_process_id.is_empty());
     let migrated = MessageSubscriptionValue {
+        receiving_process_id: if keeps_receiver { subscription.receiving_process() } else { "" },
         bpmn_process_id: value.bpmn_process_id,
         former_process_ids: value.former_process_ids,
         interrupting: value.interrupting,

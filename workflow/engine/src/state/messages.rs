@@ -82,6 +82,25 @@ impl State {
         })
     }
 
+    /// The process that gets the message of a subscription that ends before it is correlated. This is the process that it
+    /// was sent to, unless the subscription was migrated meanwhile and only instances with the same migration still wait.
+    pub fn next_recipient<'a>(&self, ending: &MessageSubscriptionValue<'a>) -> &'a str {
+        let (before, after) = (ending.receiving_process(), ending.bpmn_process_id);
+        let others = || {
+            self.subscriptions_to(ending.message_name, ending.correlation_key)
+                .map(|row| row.decoded())
+                .filter(|other| {
+                    other.element_instance_key != ending.element_instance_key
+                        && other.accepts(ending.message_business_id)
+                })
+        };
+        let has_moved = before != after
+            && others().all(|it| it.bpmn_process_id != before)
+            && others()
+                .any(|it| it.bpmn_process_id == after && it.former_process_ids.iter().any(|id| id == before));
+        if has_moved { after } else { before }
+    }
+
     /// The processes for which an expired message has to be retained: those whose subscriptions are all correlating
     /// other messages. Returns the hashes that the table of retained messages uses.
     pub fn busy_processes(&self, message_key: i64, message: &MessageValue<'_>) -> Vec<u128> {

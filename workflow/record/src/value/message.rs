@@ -97,6 +97,8 @@ record_value! {
         hidden_0_5 keeps_messages: bool = false, "keepsMessages";
         /// The root process instance for which messages are kept; -1 if the instance is not behind.
         hidden_0_5 root_key: i64 = -1, "rootKey";
+        /// The process id when the correlation of the message began, if a migration has changed it since.
+        hidden_0_5 receiving_process_id: &'a str = "", "receivingProcessId";
     }
 }
 
@@ -185,6 +187,11 @@ impl<'a> MessageSubscriptionValue<'a> {
     /// All business ids that [`Self::accepts`] accepts.
     pub fn accepted_business_ids(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         std::iter::once("").chain(Some(self.business_id).filter(|id| !id.is_empty()))
+    }
+
+    /// The process that counts as having received the message that is being correlated.
+    pub fn receiving_process(&self) -> &'a str {
+        if self.receiving_process_id.is_empty() { self.bpmn_process_id } else { self.receiving_process_id }
     }
 
     /// The correlated message, as far as the subscription has a copy of it.

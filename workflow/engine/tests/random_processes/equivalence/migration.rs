@@ -88,5 +88,5 @@ impl Disturbance for Migrations {
 
 #[test]
 fn a_migration_to_an_equal_model_changes_nothing() {
-    check::<Migrations>("migrations", &[208, 2116, 3859, 6090], 24);
+    check::<Migrations>("migrations", &[208, 2060, 2116, 3859, 6090], 24);
 }
