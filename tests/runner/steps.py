@@ -303,6 +303,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/slots", "released.slots", cores=0.3)
     yield suite("compat/named-limits", "released.named_limits", cores=0.3)
     yield suite("compat/canceled-calls", "released.canceled_calls", cores=0.3)
+    yield suite("compat/migrated-messages", "released.migrated_messages", cores=0.3)
     yield suite("compat/submissions", "released.submissions", cores=0.5)
     yield suite("compat/holes", "released.holes", cores=0.5)
     yield suite("compat/redo", "released.redo", cores=0.3)
