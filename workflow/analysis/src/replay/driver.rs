@@ -14,7 +14,7 @@ use tidemill_record::{ClusterVariableIntent, TimerIntent, ValueType};
 use super::deployment::Deployment;
 use super::details::Observer;
 use super::recorder::Recorder;
-use super::recording::{ClusterVariables, Opened, Place, Recording, Start, Target};
+use super::recording::{ClusterVariables, Message, Opened, Place, Recording, Start, Target};
 use crate::limits::REPLAYED_TIMERS_MAX;
 use crate::sandbox::{Rejection, Request};
 
@@ -86,17 +86,9 @@ pub(super) fn replay(
     if is_padded {
         driver.offer(-1, &trigger())?;
     }
-    let mut messages =
-        Vec::from_iter(recorded.messages.values().filter(|it| it.is_buffered || it.receiver_count > 1));
-    // Before the start, such a message would start an instance itself. Its input delivers it instead.
-    messages.retain(|it| {
-        it.before.is_some()
-            || !driver.deployment.start_messages.contains(it.request.decoded::<MessageValue<'_>>().name)
-    });
-    messages.sort_by_key(|message| message.before);
-    let mut messages = messages.into_iter().peekable();
+    let mut messages = publications(recorded, driver.deployment).into_iter().peekable();
     let mut publish = |driver: &mut Driver<'_>, before: Option<usize>| {
-        std::iter::from_fn(|| messages.next_if(|message| message.before == before)).try_for_each(|message| {
+        std::iter::from_fn(|| messages.next_if(|(at, _)| *at == before)).try_for_each(|(_, message)| {
             let time_to_live = if message.is_buffered { u32::MAX.into() } else { 0 };
             let value = encoded(&MessageValue { time_to_live, ..message.request.decoded() });
             driver.offer(-1, &Request { value, ..message.request })
@@ -120,6 +112,23 @@ pub(super) fn replay(
     driver.observer.finish(&mut driver.recorder);
     let recording = driver.recorder.recordings.remove(&driver.key).expect("it was started");
     Ok(Replayed { recording, shift: driver.shift })
+}
+
+/// The messages that the replay publishes, each with the input that it precedes. They keep the order of their publication,
+/// because the earliest buffered message wins a race.
+fn publications<'r>(recorded: &'r Recording, deployment: &Deployment) -> Vec<(Option<usize>, &'r Message)> {
+    let (mut messages, mut latest) = (Vec::new(), Some(usize::MAX));
+    for message in recorded.messages.values().rev().filter(|it| it.is_buffered || it.receiver_count > 1) {
+        // Before the start, such a message would start an instance itself. Its input delivers it instead.
+        let starts = deployment.start_messages.contains(message.request.decoded::<MessageValue<'_>>().name);
+        if !starts || message.before.is_some() {
+            latest = latest.min(message.before);
+            messages.push((latest.or(starts.then_some(0)), message));
+        }
+    }
+    messages.reverse();
+    messages.sort_by_key(|(before, _)| *before);
+    messages
 }
 
 impl Driver<'_> {

@@ -75,7 +75,9 @@ impl Plan {
             .and_then(Difference::absent_records)
             .map(|name| format!("the instance has no {name} records"));
         let volatile = self.volatile.map(|word| format!("the models use `{}`", word.trim_end_matches('(')));
-        flaw.map(|flaw| flaw.text().to_owned()).or(absent).or(volatile)
+        let deferred =
+            recording.has_deferred_events.then(|| "an event has waited for earlier messages".to_owned());
+        flaw.map(|flaw| flaw.text().to_owned()).or(absent).or(deferred).or(volatile)
     }
 
     /// Replays a recording with its recorded models only.

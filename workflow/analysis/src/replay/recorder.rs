@@ -599,6 +599,11 @@ impl Recorder {
 
     fn subscription(&mut self, key: i64, intent: Intent, value: &ProcessMessageSubscriptionValue<'_>) {
         let ProcessMessageSubscriptionValue { element_instance_key: element_key, variables, .. } = *value;
+        if value.is_ordered
+            && let Some((recording, _)) = self.find(element_key)
+        {
+            recording.has_deferred_events = true;
+        }
         if intent == ProcessMessageSubscriptionIntent::Correlated.into() {
             let Some((recording, owner)) = self.find(element_key) else { return };
             let echo = recording.open(Target::Correlation, key, owner, value.element_id).place;

@@ -191,6 +191,9 @@ pub struct Recording {
     pub(super) inputs: Vec<Input>,
     /// The messages of its own partition, by key.
     pub(super) messages: BTreeMap<i64, Message>,
+    /// Whether an event was deferred until other subscriptions had responded. A replay has a single partition, so it does not
+    /// wait for them.
+    pub(super) has_deferred_events: bool,
     /// The latest input that has certainly come from outside.
     pub(super) cause: Option<usize>,
     pub(super) definitions: Vec<Used>,

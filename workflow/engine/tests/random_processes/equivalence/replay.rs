@@ -73,6 +73,9 @@ impl Disturbance for Replayed {
         let may_race = self.has_partitions && log.iter().any(|entry| matches!(entry.cause, Cause::Pending));
         for recording in recorder.finish() {
             let verdict = replay.run(&recording, &mut |_| None);
+            // The instance also continues while a buffered message waits for the response of another partition.
+            let may_race =
+                may_race || self.has_partitions && verdict.summary.ends_with("waited for earlier messages");
             if verdict.outcome != Outcome::Same && !(may_race && verdict.outcome == Outcome::NotDecidable) {
                 return Err(format!("{verdict:?}"));
             }
@@ -84,5 +87,5 @@ impl Disturbance for Replayed {
 
 #[test]
 fn a_replay_with_unchanged_models_finds_no_difference() {
-    check::<Replayed>("replayed starts and steps", &[], 200);
+    check::<Replayed>("replayed starts and steps", &[688, 3838, 8183], 200);
 }
