@@ -75,9 +75,8 @@ impl Plan {
             .and_then(Difference::absent_records)
             .map(|name| format!("the instance has no {name} records"));
         let volatile = self.volatile.map(|word| format!("the models use `{}`", word.trim_end_matches('(')));
-        let deferred =
-            recording.has_deferred_events.then(|| "an event has waited for earlier messages".to_owned());
-        flaw.map(|flaw| flaw.text().to_owned()).or(absent).or(deferred).or(volatile)
+        let raced = recording.has_raced.then(|| "a message has raced with another event".to_owned());
+        flaw.map(|flaw| flaw.text().to_owned()).or(absent).or(raced).or(volatile)
     }
 
     /// Replays a recording with its recorded models only.

@@ -52,6 +52,7 @@ pub fn is_needed(record_type: RecordType, value_type: ValueType, intent: Intent)
             any(&[ProcessMessageSubscriptionIntent::Creating, ProcessMessageSubscriptionIntent::Correlated]
                 .map(Into::into))
         }
+        ValueType::Deferral => intent == DeferralIntent::Deferred.into(),
         ValueType::Variable => intent != VariableIntent::Migrated.into(),
         ValueType::ProcessEvent => intent == ProcessEventIntent::Triggering.into(),
         ValueType::MessageStartEventSubscription => {
@@ -179,6 +180,13 @@ impl Recorder {
         if record_type == RecordType::Command {
             self.evaluation =
                 (record.header.position, DecisionEvaluationValue::take(record.body)?.variables.0.to_vec());
+            return Ok(());
+        }
+        if value_type == ValueType::Deferral {
+            let deferral = DeferralValue::take(record.body)?;
+            if let Some((recording, _)) = self.find(deferral.process_instance_key) {
+                recording.has_raced |= deferral.value_type == ValueType::ProcessMessageSubscription;
+            }
             return Ok(());
         }
         let is_follow_up = std::mem::replace(&mut self.source_position, source_position) == source_position
@@ -599,11 +607,6 @@ impl Recorder {
 
     fn subscription(&mut self, key: i64, intent: Intent, value: &ProcessMessageSubscriptionValue<'_>) {
         let ProcessMessageSubscriptionValue { element_instance_key: element_key, variables, .. } = *value;
-        if value.is_ordered
-            && let Some((recording, _)) = self.find(element_key)
-        {
-            recording.has_deferred_events = true;
-        }
         if intent == ProcessMessageSubscriptionIntent::Correlated.into() {
             let Some((recording, owner)) = self.find(element_key) else { return };
             let echo = recording.open(Target::Correlation, key, owner, value.element_id).place;

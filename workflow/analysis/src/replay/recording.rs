@@ -191,9 +191,9 @@ pub struct Recording {
     pub(super) inputs: Vec<Input>,
     /// The messages of its own partition, by key.
     pub(super) messages: BTreeMap<i64, Message>,
-    /// Whether an event was deferred until other subscriptions had responded. A replay has a single partition, so it does not
-    /// wait for them.
-    pub(super) has_deferred_events: bool,
+    /// Whether an event was deferred to find the earliest message. A replay may not repeat that delay, because it has a single
+    /// partition and lacks the messages that have lost.
+    pub(super) has_raced: bool,
     /// The latest input that has certainly come from outside.
     pub(super) cause: Option<usize>,
     pub(super) definitions: Vec<Used>,

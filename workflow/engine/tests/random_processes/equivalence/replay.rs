@@ -1,11 +1,14 @@
 //! Replays the log of a random instance as `tidemill replay` does, which must find no difference.
 
+use std::collections::BTreeSet;
+
 use tidemill_analysis::replay::{Options, Outcome, Page, Recorder, Replay, definition};
 use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 use tidemill_feel::Zone;
 use tidemill_record::print::print_record;
-use tidemill_record::{RecordView, records};
+use tidemill_record::value::{MessageSubscriptionValue, Value};
+use tidemill_record::{MessageSubscriptionIntent, RecordView, ValueType, records};
 
 use super::super::case::Case;
 use super::super::graph::Graph;
@@ -71,11 +74,22 @@ impl Disturbance for Replayed {
         // order of those that race. A replay cannot reproduce that, but must not blame the models for it.
         let log = &runs.undisturbed.home().log;
         let may_race = self.has_partitions && log.iter().any(|entry| matches!(entry.cause, Cause::Pending));
+        // The instance also continues while a message waits for a rival that is on another partition or is never received.
+        let messages = |intent: MessageSubscriptionIntent| {
+            let all = log.iter().flat_map(|entry| records(&entry.bytes)).flatten();
+            all.filter(|it| {
+                (it.header.value_type, it.header.intent) == (ValueType::MessageSubscription, intent.into())
+            })
+            .map(|it| MessageSubscriptionValue::take(it.body).unwrap().message_key)
+            .collect::<BTreeSet<_>>()
+        };
+        let has_unknown_rival = self.has_partitions
+            || messages(MessageSubscriptionIntent::Correlating)
+                != messages(MessageSubscriptionIntent::Correlated);
         for recording in recorder.finish() {
             let verdict = replay.run(&recording, &mut |_| None);
-            // The instance also continues while a buffered message waits for the response of another partition.
             let may_race =
-                may_race || self.has_partitions && verdict.summary.ends_with("waited for earlier messages");
+                may_race || has_unknown_rival && verdict.summary.ends_with("raced with another event");
             if verdict.outcome != Outcome::Same && !(may_race && verdict.outcome == Outcome::NotDecidable) {
                 return Err(format!("{verdict:?}"));
             }
@@ -87,5 +101,5 @@ impl Disturbance for Replayed {
 
 #[test]
 fn a_replay_with_unchanged_models_finds_no_difference() {
-    check::<Replayed>("replayed starts and steps", &[688, 3838, 8183], 200);
+    check::<Replayed>("replayed starts and steps", &[688, 3838, 8183, 12469], 200);
 }
