@@ -232,6 +232,7 @@ fn run(seed: u64) {
     instances.into_iter().chain(receivers).for_each(|instance| cancel(network, instance));
     network.advance(TIME_TO_LIVE_MS);
     network.settle();
+    remove_reopened(network);
     for harness in network.partitions.values() {
         let words = [
             "messages",
@@ -247,6 +248,21 @@ fn run(seed: u64) {
         left.retain(|(name, count)| *count > 0 && words.iter().any(|word| name.contains(word)));
         assert_eq!(left, [], "partition {}", harness.config.partition_id);
         harness.check_replay();
+    }
+}
+
+/// A delayed duplicate of CREATE reopens a deleted subscription. If the DELETE that follows is lost too, the next message
+/// removes the subscription.
+fn remove_reopened(network: &mut Network) {
+    let element = |record: &Value| record["value"]["elementInstanceKey"].as_i64().unwrap();
+    let mut counts = BTreeMap::<i64, usize>::new();
+    let reopened = network
+        .events("MESSAGE_SUBSCRIPTION", "CREATED")
+        .filter(|record| *counts.entry(element(record)).and_modify(|count| *count += 1).or_insert(1) > 1);
+    let message = |value: &Value| json!({"name": value["messageName"], "correlationKey": value["correlationKey"], "timeToLive": 0});
+    for value in Vec::from_iter(reopened.map(|record| message(&record["value"]))) {
+        network.send_message("MESSAGE", "PUBLISH", &value).unwrap();
+        network.settle();
     }
 }
 
@@ -276,7 +292,7 @@ fn check(network: &Network, model: &Model) {
 #[test]
 fn each_message_is_received_once_and_in_order() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    for seed in number("FIRST_SEED", 1)..=number("SEEDS", 6) {
+    for seed in [341].into_iter().chain(number("FIRST_SEED", 1)..=number("SEEDS", 6)) {
         assert!(std::panic::catch_unwind(|| run(seed)).is_ok(), "seed {seed}");
     }
 }
