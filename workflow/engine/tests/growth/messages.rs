@@ -259,8 +259,9 @@ fn remove_reopened(network: &mut Network) {
     let reopened = network
         .events("MESSAGE_SUBSCRIPTION", "CREATED")
         .filter(|record| *counts.entry(element(record)).and_modify(|count| *count += 1).or_insert(1) > 1);
-    let message = |value: &Value| json!({"name": value["messageName"], "correlationKey": value["correlationKey"], "timeToLive": 0});
-    for value in Vec::from_iter(reopened.map(|record| message(&record["value"]))) {
+    for value in Vec::from_iter(reopened.map(|record| record["value"].clone())) {
+        let (name, key) = (&value["messageName"], &value["correlationKey"]);
+        let value = json!({"name": name, "correlationKey": key, "timeToLive": 0});
         network.send_message("MESSAGE", "PUBLISH", &value).unwrap();
         network.settle();
     }
