@@ -12,6 +12,7 @@ use super::network::Network;
 use crate::common::bpmn::{boundary, flows};
 use crate::common::commands::find;
 use crate::common::paths::{element, file, message, path, task};
+use crate::common::random_numbers::seeds;
 
 const TIME_TO_LIVE_MS: i64 = 100_000_000;
 
@@ -292,8 +293,7 @@ fn check(network: &Network, model: &Model) {
 
 #[test]
 fn each_message_is_received_once_and_in_order() {
-    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    for seed in [341].into_iter().chain(number("FIRST_SEED", 1)..=number("SEEDS", 6)) {
+    for seed in [341].into_iter().chain(seeds(6)) {
         assert!(std::panic::catch_unwind(|| run(seed)).is_ok(), "seed {seed}");
     }
 }
@@ -322,7 +322,7 @@ fn many_subscriptions_move_in_bounded_chunks_and_spread_evenly() {
 
 #[test]
 fn the_messages_that_are_kept_for_a_resumed_loop_move_with_their_slot() {
-    for seed in crate::common::random_numbers::seeds(40) {
+    for seed in seeds(40) {
         let mut network = Network::new(seed);
         let wait = element("intermediateCatchEvent", "wait", "", &message("approve", "=id"));
         network.first().deploy_bytes(&[file("p", &[wait, task("pay", ""), path("start wait pay wait")])]);
