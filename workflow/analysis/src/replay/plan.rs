@@ -75,8 +75,10 @@ impl Plan {
             .and_then(Difference::absent_records)
             .map(|name| format!("the instance has no {name} records"));
         let volatile = self.volatile.map(|word| format!("the models use `{}`", word.trim_end_matches('(')));
-        let raced = recording.has_raced.then(|| "a message has raced with another event".to_owned());
-        flaw.map(|flaw| flaw.text().to_owned()).or(absent).or(raced).or(volatile)
+        let raced = recording.has_raced.then_some("a message has raced with another event");
+        let race = raced
+            .or(recording.was_interrupted.then_some("an input has arrived within a long chain of steps"));
+        flaw.map(|flaw| flaw.text().to_owned()).or(absent).or(race.map(str::to_owned)).or(volatile)
     }
 
     /// Replays a recording with its recorded models only.

@@ -114,7 +114,8 @@ pub struct Recorder {
     now_ms: i64,
     /// The key of the first element instance that was activated. Instances with lower keys began before the records.
     first_key: Option<i64>,
-    /// The position of the command that has caused the last event.
+    /// The positions of the last event and of the command that has caused it.
+    position: i64,
     source_position: i64,
 }
 
@@ -191,9 +192,18 @@ impl Recorder {
         }
         let is_follow_up = std::mem::replace(&mut self.source_position, source_position) == source_position
             && source_position > 0;
+        self.position = record.header.position;
         let body = record.body;
         match value_type {
-            ValueType::ProcessInstance => self.element(key, intent, &Value::take(body)?),
+            ValueType::ProcessInstance => {
+                let value = ProcessInstanceValue::take(body)?;
+                self.element(key, intent, &value);
+                if let Some((recording, _)) = self.find(value.process_instance_key) {
+                    let (command, event) = recording.input_positions;
+                    recording.was_interrupted |=
+                        source_position != command && (1..event).contains(&source_position);
+                }
+            }
             ValueType::Variable => self.variable(intent, &Value::take(body)?),
             ValueType::Job => self.job(&record.header, &Value::take(body)?),
             ValueType::UserTask => self.task(key, intent, &Value::take(body)?),
@@ -256,7 +266,9 @@ impl Recorder {
             return;
         }
         let cluster_variables = Arc::clone(&self.cluster_variables);
+        let positions = (self.source_position, self.position);
         let Some((recording, _)) = self.find(element_key) else { return };
+        recording.input_positions = positions;
         let Some(opened) = recording.by_key.get(&target).map(|index| &mut recording.opened[*index]) else {
             return recording.note(Flaw::Gap);
         };

@@ -194,6 +194,10 @@ pub struct Recording {
     /// Whether an event was deferred to find the earliest message. A replay may not repeat that delay, because it has a single
     /// partition and lacks the messages that have lost.
     pub(super) has_raced: bool,
+    /// The positions of the latest input's command and event.
+    pub(super) input_positions: (i64, i64),
+    /// Whether an input has overtaken the next step of a chain. A replay finishes each chain before the next input.
+    pub(super) was_interrupted: bool,
     /// The latest input that has certainly come from outside.
     pub(super) cause: Option<usize>,
     pub(super) definitions: Vec<Used>,

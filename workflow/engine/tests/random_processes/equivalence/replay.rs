@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_analysis::replay::{Options, Outcome, Page, Recorder, Replay, definition};
+use serde_json::json;
+use tidemill_analysis::replay::{Options, Outcome, Page, Recorder, Replay, Verdict, definition};
 use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 use tidemill_feel::Zone;
@@ -14,7 +15,34 @@ use super::super::case::Case;
 use super::super::graph::Graph;
 use super::run::{Action, Checked};
 use super::{Disturbance, Runs, check};
-use crate::common::harness::Cause;
+use crate::common::bpmn::gateway;
+use crate::common::harness::{Cause, Entry, Harness, config, overtaking};
+use crate::common::paths::{element, file, mappings, path, task};
+
+fn verdicts(log: &[Entry], is_exported: bool) -> Vec<Verdict> {
+    let options = Options {
+        zone: Zone::UTC,
+        ignored_variables: Vec::new(),
+        masks: Default::default(),
+        examples_max: 0,
+    };
+    let (mut replay, mut recorder) =
+        (Replay::new(Vec::new(), Vec::new(), options).unwrap(), Recorder::default());
+    let mut take = |record: &RecordView<'_>| {
+        definition(record).into_iter().for_each(|(key, file)| replay.define(key, file));
+        recorder.push(record).unwrap();
+    };
+    for record in log.iter().flat_map(|entry| records(&entry.bytes)).flatten() {
+        if is_exported {
+            let mut line = String::new();
+            print_record(PartitionId::FIRST, &record, &mut line).unwrap();
+            Page::decode(line.as_bytes()).records().for_each(|(_, event)| take(&event));
+        } else {
+            take(&record);
+        }
+    }
+    recorder.finish().iter().map(|recording| replay.run(recording, &mut |_| None)).collect()
+}
 
 #[derive(Default)]
 struct Replayed {
@@ -47,34 +75,9 @@ impl Disturbance for Replayed {
     }
 
     fn finish(&mut self, runs: &mut Runs<'_>) -> Checked {
-        let options = Options {
-            zone: Zone::UTC,
-            ignored_variables: Vec::new(),
-            masks: Default::default(),
-            examples_max: 0,
-        };
-        let (mut replay, mut recorder) = (
-            Replay::new(Vec::new(), Vec::new(), options).map_err(|error| error.to_string())?,
-            Recorder::default(),
-        );
-        let mut take = |record: &RecordView<'_>| {
-            definition(record).into_iter().for_each(|(key, file)| replay.define(key, file));
-            recorder.push(record).unwrap();
-        };
-        for record in runs.undisturbed.home().log.iter().flat_map(|entry| records(&entry.bytes)).flatten() {
-            if self.is_exported {
-                let mut line = String::new();
-                print_record(PartitionId::FIRST, &record, &mut line).unwrap();
-                Page::decode(line.as_bytes()).records().for_each(|(_, event)| take(&event));
-            } else {
-                take(&record);
-            }
-        }
-        // A command from another partition can arrive in the middle of a chain of steps that exceeds one batch, and change the
-        // order of those that race. A replay cannot reproduce that, but must not blame the models for it.
         let log = &runs.undisturbed.home().log;
-        let may_race = self.has_partitions && log.iter().any(|entry| matches!(entry.cause, Cause::Pending));
-        // The instance also continues while a message waits for a rival that is on another partition or is never received.
+        // The instance continues while a message waits for a rival that is on another partition or is never received. A replay
+        // cannot reproduce that, but must not blame the models for it.
         let messages = |intent: MessageSubscriptionIntent| {
             let all = log.iter().flat_map(|entry| records(&entry.bytes)).flatten();
             all.filter(|it| {
@@ -86,10 +89,8 @@ impl Disturbance for Replayed {
         let has_unknown_rival = self.has_partitions
             || messages(MessageSubscriptionIntent::Correlating)
                 != messages(MessageSubscriptionIntent::Correlated);
-        for recording in recorder.finish() {
-            let verdict = replay.run(&recording, &mut |_| None);
-            let may_race =
-                may_race || has_unknown_rival && verdict.summary.ends_with("raced with another event");
+        for verdict in verdicts(log, self.is_exported) {
+            let may_race = has_unknown_rival && verdict.summary.ends_with("raced with another event");
             if verdict.outcome != Outcome::Same && !(may_race && verdict.outcome == Outcome::NotDecidable) {
                 return Err(format!("{verdict:?}"));
             }
@@ -102,4 +103,38 @@ impl Disturbance for Replayed {
 #[test]
 fn a_replay_with_unchanged_models_finds_no_difference() {
     check::<Replayed>("replayed starts and steps", &[688, 3838, 8183, 12469], 200);
+}
+
+/// A job sets a variable, which the end of a long chain in another branch reads.
+fn interrupted_chain(config: EngineConfig) -> Harness {
+    let steps = Vec::from_iter((0..200).map(|index| format!("step{index}")));
+    let mut parts = Vec::from_iter(steps.iter().map(|id| element("manualTask", id, "", "")));
+    parts.extend([
+        path(&format!("start fork first {} read end1", steps.join(" "))),
+        path("fork second end2"),
+        gateway("parallel", "fork"),
+        task("first", ""),
+        task("second", ""),
+        element("intermediateThrowEvent", "read", &mappings(&[], &["=x -> y"]), ""),
+    ]);
+    let mut harness = Harness::with(config);
+    harness.deploy_bytes(&[file("p", &parts)]);
+    let instance = harness.create("p", json!({"x": 1}));
+    let [first, second] = ["first", "second"].map(|job_type| harness.activate(job_type, 1)[0]);
+    harness.command_only("JOB", "COMPLETE", first, &json!({}));
+    harness.run(Cause::Pending);
+    harness.complete(second, json!({"x": 2}));
+    assert!(harness.is_completed(instance));
+    harness
+}
+
+#[test]
+fn an_input_that_has_overtaken_a_chain_of_steps_is_not_decidable() {
+    for is_exported in [false, true] {
+        let [waited, overtook] =
+            [config(), overtaking()].map(|it| verdicts(&interrupted_chain(it).log, is_exported).remove(0));
+        assert_eq!(waited.outcome, Outcome::Same, "{waited:?}");
+        assert_eq!(overtook.outcome, Outcome::NotDecidable, "{overtook:?}");
+        assert!(overtook.summary.ends_with("within a long chain of steps"), "{overtook:?}");
+    }
 }
