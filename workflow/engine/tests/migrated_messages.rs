@@ -20,8 +20,13 @@ struct Test {
 
 impl Test {
     fn new() -> Self {
+        Self::with(&[])
+    }
+
+    fn with(more: &[String]) -> Self {
         let catch = |id: &str| element("intermediateCatchEvent", id, "", &message("m", "=id"));
         let parts = [path("start first second idle"), catch("first"), catch("second"), task("idle", "")];
+        let parts = [&parts, more].concat();
         let mut cluster = Cluster::new(2, 1);
         cluster.in_order = true;
         cluster.partitions[0].deploy_bytes(&PROCESSES.map(|id| file(id, &parts)));
@@ -125,5 +130,22 @@ fn an_instance_of_the_target_process_does_not_receive_the_message_twice() {
         test.migrate(instance, &["q"]);
         test.cancel(instance, is_lost);
         assert!(test.cluster.partitions[0].open_jobs().is_empty(), "{time_to_live} {is_lost}");
+    }
+}
+
+#[test]
+fn a_released_message_starts_an_instance_of_the_original_process() {
+    for (targets, is_lost) in cases() {
+        let start = element("startEvent", "restart", "", &message("m", "=id"));
+        let mut test = Test::with(&[start, path("restart again"), task("again", "")]);
+        let instance = test.create("p");
+        test.publish(HOUR_MS);
+        test.migrate(instance, targets);
+        test.cancel(instance, is_lost);
+        let started = test.cluster.partitions[1].records.iter().filter(|it| {
+            it["valueType"] == "MESSAGE_START_EVENT_SUBSCRIPTION" && it["intent"] == "CORRELATED"
+        });
+        let processes = Vec::from_iter(started.map(|it| &it["value"]["bpmnProcessId"]));
+        assert_eq!(processes, ["q", "r", "p"], "{targets:?} {is_lost}");
     }
 }

@@ -12,7 +12,7 @@ use tidemill_record::TopicStage;
 use self::network::Network;
 use crate::common::commands::{find, rejection};
 use crate::common::harness::{Cause, Harness};
-use crate::common::paths::{file, path, task};
+use crate::common::paths::{element, file, message, path, task};
 
 /// Tables that must be equal on all partitions of a topic.
 fn shared_tables(harness: &Harness) -> Vec<(&'static str, u64)> {
@@ -233,4 +233,63 @@ fn a_deleted_topic_frees_its_name_but_not_its_partition_ids() {
     let records = catalog.command("TOPIC", "CREATE", -1, &topic);
     assert_eq!(find(&records, "TOPIC", "CREATED").unwrap()["value"]["firstPartition"], 5);
     assert!(rejection(&catalog.command("TOPIC", "DELETE", -1, &deletion)).contains("does not exist"));
+}
+
+#[test]
+fn a_message_to_a_migrated_and_canceled_instance_is_received_once_while_its_slot_moves() {
+    let mut moved_count = 0;
+    for seed in 1..=40 {
+        let mut network = Network::new(seed);
+        let catch = element("intermediateCatchEvent", "catch", "", &message("m", "=id"));
+        let parts = [path("start catch idle"), catch, task("idle", "")];
+        network.first().deploy_bytes(&["p", "q"].map(|id| file(id, &parts)));
+        network.settle();
+        let target = network.first().keys_of("PROCESS", "CREATED")[1];
+        let keys = Vec::from_iter((0..12).map(|index| format!("key{index}")));
+        let create = |network: &mut Network| {
+            let instances =
+                Vec::from_iter(keys.iter().map(|id| network.first().create("p", json!({"id": id}))));
+            network.settle();
+            instances
+        };
+        let instances = create(&mut network);
+        // The commands that carry the messages are lost.
+        for key in &keys {
+            let value =
+                json!({"name": "m", "correlationKey": key, "timeToLive": 3_600_000, "variables": {"x": 1}});
+            let (partition, _) = network.send_message("MESSAGE", "PUBLISH", &value).unwrap();
+            network.at(partition).drain();
+            network.at(partition).sent.clear();
+        }
+        for instance in &instances {
+            let plan = json!({
+                "processInstanceKey": instance,
+                "targetProcessDefinitionKey": target,
+                "mappingInstructions": [{"sourceElementId": "catch", "targetElementId": "catch"}],
+            });
+            network.first().command("PROCESS_INSTANCE_MIGRATION", "MIGRATE", *instance, &plan);
+        }
+        while network.step() {}
+        network.grow(2);
+        for instance in &instances {
+            (0..network.random.below(20)).for_each(|_| _ = network.step());
+            network.first().cancel(*instance);
+        }
+        network.settle();
+        for (canceled, later) in instances.iter().zip(create(&mut network)) {
+            let received = [*canceled, later].map(|key| {
+                let records = &network.first().records;
+                records
+                    .iter()
+                    .any(|it| it["value"]["name"] == "x" && it["value"]["processInstanceKey"] == key)
+            });
+            assert_ne!(received[0], received[1], "seed {seed}");
+        }
+        let added = network.serving().split_off(network.serving().len() - 2);
+        moved_count += added
+            .iter()
+            .map(|id| network.at(*id).keys_of("MESSAGE_SUBSCRIPTION", "DELETED").len())
+            .sum::<usize>();
+    }
+    assert!(moved_count > 0, "no subscription has ended on an added partition");
 }
