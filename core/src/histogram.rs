@@ -85,16 +85,6 @@ impl HistogramSnapshot {
         self.sum_ns = self.sum_ns.wrapping_add(other.sum_ns);
     }
 
-    /// The values recorded since `earlier`, a snapshot of the same histogram.
-    pub fn since(&self, earlier: &Self) -> Self {
-        let mut difference = self.clone();
-        for (count, before) in difference.counts.iter_mut().zip(earlier.counts.iter()) {
-            *count = count.saturating_sub(*before);
-        }
-        difference.sum_ns = self.sum_ns.wrapping_sub(earlier.sum_ns);
-        difference
-    }
-
     /// Number of recorded values.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
@@ -103,11 +93,6 @@ impl HistogramSnapshot {
     /// Sum of the recorded values.
     pub fn sum_ns(&self) -> u64 {
         self.sum_ns
-    }
-
-    /// Mean of the recorded values, or 0 without any.
-    pub fn mean_ns(&self) -> u64 {
-        self.sum_ns.checked_div(self.count()).unwrap_or(0)
     }
 
     /// The percentile for a share from 0 to 1, rounded up to the end of its bucket, or 0 without any values.
@@ -187,19 +172,17 @@ mod tests {
         check(0.99, 990_000);
         check(0.999, 999_000);
         check(1.0, 1_000_000);
-        assert_eq!((snapshot.count(), snapshot.mean_ns()), (10_000, 500_050));
+        assert_eq!((snapshot.count(), snapshot.sum_ns()), (10_000, 5_000_500_000));
         assert!(snapshot.max_ns() >= 1_000_000);
         assert_eq!(HistogramSnapshot::default().percentile_ns(0.5), 0);
     }
 
     #[test]
-    fn snapshots_add_and_subtract() {
+    fn snapshots_are_added() {
         let (one, two) = (Histogram::new(), Histogram::new());
-        one.record(10);
-        let before = one.snapshot();
         one.record(5000);
         two.record(20);
-        let mut sum = one.snapshot().since(&before);
+        let mut sum = one.snapshot();
         assert_eq!((sum.count(), sum.sum_ns()), (1, 5000));
         sum.merge(&two.snapshot());
         two.add_to(&mut sum);

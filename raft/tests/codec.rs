@@ -204,7 +204,6 @@ fn heartbeat_batches_round_trip() {
         }
     }
     let frame = batch.finish().to_vec();
-    assert!(batch::is_batch(&frame));
     let mut taken = Vec::new();
     batch::decode(&frame, |partition, message| taken.push((partition, message))).unwrap();
     assert_eq!(taken, pushed);

@@ -96,10 +96,10 @@ impl PeerTls {
     /// A file cannot be used, or key and certificate do not match.
     pub fn load(certificate: &Path, key: &Path, authority: &Path) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let chain = certificates(certificate)?;
+        let chain = read_certificates(certificate)?;
         let secret = read_private_key(key)?;
         let mut roots = RootCertStore::empty();
-        for root in certificates(authority)? {
+        for root in read_certificates(authority)? {
             roots.add(root).map_err(|source| TlsError::Unfit { path: authority.into(), source })?;
         }
         let roots = Arc::new(roots);
@@ -177,7 +177,11 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError>
     }
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+/// Reads the certificates in a PEM file.
+///
+/// # Errors
+/// The file is unreadable or contains no certificate.
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let failed = |message: String| TlsError::File { path: path.into(), message };
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let found = read.map_err(|error| failed(error.to_string()))?;

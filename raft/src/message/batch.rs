@@ -86,11 +86,6 @@ impl Batch {
     }
 }
 
-/// Whether a frame is a batch.
-pub fn is_batch(frame: &[u8]) -> bool {
-    frame.get(13) == Some(&KIND)
-}
-
 /// Decodes a batch and passes each message to `take`. If any part is invalid, no message is passed.
 pub fn decode(frame: &[u8], mut take: impl FnMut(PartitionId, Message)) -> Result<(), CodecError> {
     let (kind, flags) = open(frame, HEADER_BYTES)?;

@@ -3,7 +3,7 @@
 use crate::audit::{EvaluationFailure, Outcome};
 use crate::evaluation::{EvalError, Evaluation};
 use crate::program::Program;
-use tidemill_feel::{Environment, Evaluator, Scope, Value, Variables, Warning};
+use tidemill_feel::{Environment, Evaluator, Scope, Value, Variables};
 
 /// An element that can be evaluated, by its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,11 +78,6 @@ impl DecisionEvaluator {
             message: format!("Expected to evaluate decision '{id}', but {reason}"),
         });
         Outcome { result, evaluated }
-    }
-
-    /// The warnings of the last evaluation.
-    pub fn warnings(&self) -> &[Warning] {
-        self.feel.warnings()
     }
 }
 

@@ -278,33 +278,19 @@ impl Context<'_, '_, '_> {
 
     /// Rejects the current command and answers the client.
     pub fn reject(&mut self, rejection_type: RejectionType, reason: &str, value: &[u8]) -> Outcome {
-        self.reject_with_details((rejection_type, reason), reason, value)
+        self.reject_as((rejection_type, reason), (rejection_type, reason), value)
     }
 
-    /// Rejects the current command. The answer has a more detailed reason than the record.
-    pub fn reject_with_details(
+    /// Rejects the current command. The response has another type or reason than the record.
+    pub fn reject_as(
         &mut self,
         recorded: (RejectionType, &str),
-        answered: &str,
+        response: (RejectionType, &str),
         value: &[u8],
     ) -> Outcome {
         let header = self.header;
         let _ = self.log.rejection(header.key, header.value_type, header.intent, recorded, value);
-        self.answer_rejection((recorded.0, answered), value);
-        Err(Rejected::Written)
-    }
-
-    /// Rejects the current command. The answer has another rejection type than the record.
-    pub fn reject_as(
-        &mut self,
-        recorded: RejectionType,
-        answered: RejectionType,
-        reason: &str,
-        value: &[u8],
-    ) -> Outcome {
-        let header = self.header;
-        let _ = self.log.rejection(header.key, header.value_type, header.intent, (recorded, reason), value);
-        self.answer_rejection((answered, reason), value);
+        self.answer_rejection(response, value);
         Err(Rejected::Written)
     }
 

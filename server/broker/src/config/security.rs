@@ -16,11 +16,11 @@ use tidemill_identity::access::Directory;
 use tidemill_identity::limits::PASSWORD_BYTES_MAX;
 use tidemill_identity::oidc::{ConsoleClient, OidcSettings};
 use tidemill_identity::replication::{LOCAL_COPY_FILE, Replication};
-use tidemill_identity::tls::EndpointTlsError;
 use tidemill_identity::{
     ClientCertificates, EndpointTls, EndpointTlsFiles, Identity, IdentityError, IdentitySettings,
     LoginMethod, PasswordPolicy,
 };
+use tidemill_net::tls::TlsError;
 
 use super::{ConfigError, Settings, out_of_range};
 
@@ -196,7 +196,7 @@ fn unusable(reason: String) -> Fatal {
     Fatal::new(ExitCode::Configuration, reason)
 }
 
-fn unusable_tls(error: &EndpointTlsError) -> Fatal {
+fn unusable_tls(error: &TlsError) -> Fatal {
     unusable(format!("TLS for clients: {error}; see --tls-cert, --tls-key and --tls-client-ca"))
 }
 

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
+use tidemill_net::tls::read_certificates;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::files::{Stamp, watch};
-use crate::tls::certificates;
 
 /// An expiry is near within this time, unless that is more than a quarter of the certificate's lifetime.
 const EXPIRY_NEAR_MS: i64 = 14 * 86_400_000;
@@ -100,7 +100,7 @@ impl CertificateWatch {
 
 /// The validity of the certificate in a file that ends first, and that end as text. Peers ignore the validity of a root.
 fn validity_of(path: &Path) -> Option<((i64, i64), String)> {
-    let chain = certificates(path).ok()?;
+    let chain = read_certificates(path).ok()?;
     let parsed = chain.iter().filter_map(|der| X509Certificate::from_der(der).ok()).map(|(_, it)| it);
     let checked = parsed.enumerate().filter(|(at, it)| *at == 0 || it.subject() != it.issuer());
     let validity = checked.map(|(_, it)| it.validity().clone()).min_by_key(|it| it.not_after.timestamp())?;

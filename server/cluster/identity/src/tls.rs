@@ -6,11 +6,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection};
-use thiserror::Error;
-use tidemill_net::tls::{ClockTime, TlsError, read_private_key};
+use tidemill_net::tls::{ClockTime, TlsError, read_certificates, read_private_key};
 use tokio_rustls::TlsAcceptor;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
@@ -34,16 +32,6 @@ pub struct EndpointTlsFiles {
     pub key: PathBuf,
     /// The CA certificates for verifying clients, and whether a client certificate is required.
     pub clients: Option<(PathBuf, ClientCertificates)>,
-}
-
-/// A TLS file is unreadable or invalid.
-#[derive(Debug, Error)]
-#[error("{path}: {message}")]
-pub struct EndpointTlsError {
-    /// The path of the file.
-    pub path: PathBuf,
-    /// A description of the problem.
-    pub message: String,
 }
 
 /// The current TLS configuration of the client endpoints.
@@ -70,18 +58,15 @@ impl EndpointTlsFiles {
     ///
     /// # Errors
     /// A file is unreadable or invalid.
-    pub fn check(&self) -> Result<(), EndpointTlsError> {
+    pub fn check(&self) -> Result<(), TlsError> {
         self.load().map(drop)
     }
 
-    fn load(&self) -> Result<Configs, EndpointTlsError> {
-        let invalid = |path: &Path, message: String| EndpointTlsError { path: path.into(), message };
+    fn load(&self) -> Result<Configs, TlsError> {
+        let invalid = |path: &Path, message: String| TlsError::File { path: path.into(), message };
         let provider = Arc::new(default_provider());
-        let chain = certificates(&self.certificate)?;
-        let key = read_private_key(&self.key).map_err(|error| match error {
-            TlsError::File { path, message } => invalid(&path, message),
-            error => invalid(&self.key, error.to_string()),
-        })?;
+        let chain = read_certificates(&self.certificate)?;
+        let key = read_private_key(&self.key)?;
         let builder = ServerConfig::builder_with_details(provider.clone(), Arc::new(ClockTime))
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid(&self.certificate, error.to_string()))?;
@@ -89,7 +74,7 @@ impl EndpointTlsFiles {
             None => builder.with_no_client_auth(),
             Some((path, mode)) => {
                 let mut roots = RootCertStore::empty();
-                for root in certificates(path)? {
+                for root in read_certificates(path)? {
                     roots.add(root).map_err(|error| invalid(path, error.to_string()))?;
                 }
                 let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
@@ -112,32 +97,23 @@ impl EndpointTlsFiles {
     }
 }
 
-/// Reads the certificates in a PEM file, which must contain at least one.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, EndpointTlsError> {
-    let invalid = |message: String| EndpointTlsError { path: path.into(), message };
-    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let found = read.map_err(|error| invalid(error.to_string()))?;
-    if found.is_empty() { Err(invalid("the file contains no certificate".into())) } else { Ok(found) }
-}
-
 impl EndpointTls {
     /// Loads the files, and reloads them whenever they change.
     ///
     /// # Errors
     /// A file is unreadable or invalid, or the key does not match the certificate.
-    pub fn start(files: EndpointTlsFiles) -> Result<Arc<Self>, EndpointTlsError> {
+    pub fn start(files: EndpointTlsFiles) -> Result<Arc<Self>, TlsError> {
         let current = Arc::new(RwLock::new(files.load()?));
         let (source, target) = (files.clone(), Arc::clone(&current));
         let reload =
             move || source.load().map(|it| *target.write().unwrap_or_else(PoisonError::into_inner) = it);
         let authority = files.clients.as_ref().map(|(authority, _)| authority.as_path());
         let others = Vec::from_iter(authority.into_iter().chain([files.key.as_path()]));
-        let watch = CertificateWatch::start(&files.certificate, &others, reload).map_err(|error| {
-            EndpointTlsError {
+        let watch =
+            CertificateWatch::start(&files.certificate, &others, reload).map_err(|error| TlsError::File {
                 path: files.certificate.clone(),
                 message: format!("cannot start a thread to watch the file: {error}"),
-            }
-        })?;
+            })?;
         Ok(Arc::new(Self { files, watch, current }))
     }
 

@@ -133,7 +133,7 @@ fn errors_name_the_invalid_file() {
     let good = files(&dir, &one);
     let check = |files: EndpointTlsFiles, path: &Path| {
         let error = EndpointTls::start(files).expect_err("unusable files");
-        assert_eq!(error.path, path, "{error}");
+        assert!(error.to_string().starts_with(&format!("{}: ", path.display())), "{error}");
     };
     let none = dir.path("none.pem");
     check(EndpointTlsFiles { certificate: none.clone(), ..good.clone() }, &none);

@@ -1,6 +1,6 @@
 //! Derives the positions of placeholders from the properties of a model.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tidemill_feel::{Expression, Outline};
 use tidemill_model::input_branches;
@@ -45,13 +45,6 @@ impl References {
     /// Whether the variable that input mappings set under this name has references.
     pub fn are_in(&self, variable: &str) -> bool {
         self.shape.at(&[variable]).has_references()
-    }
-
-    /// The names of the secrets.
-    pub fn names(&self) -> BTreeSet<&str> {
-        let mut names = BTreeSet::new();
-        self.shape.for_each_reference(&mut |reference, _| _ = names.insert(reference.name.as_str()));
-        names
     }
 }
 

@@ -92,17 +92,6 @@ pub(super) fn refill_buckets(context: &mut Context<'_, '_, '_>, changes: &mut Ch
     }
 }
 
-/// The first partition from `from` on that has unsent grants and can get a message.
-pub(super) fn next_receiver(state: &State, mut from: i64) -> Option<i64> {
-    loop {
-        let (partition, ..) = state.unsent_loans.first_from((from, 0, i64::MIN))?;
-        if state.is_permit_link_free(partition) {
-            return Some(partition);
-        }
-        from = partition + 1;
-    }
-}
-
 /// Removes the next unsent grants of a partition from its loans.
 pub(super) fn take_grants(context: &mut Context<'_, '_, '_>, changes: &mut Changes, partition: i64) -> Items {
     let (state, mut grants) = (&mut *context.state, Items::default());

@@ -240,17 +240,6 @@ pub(super) fn note_counted(
     if lender.is_open { vec![last] } else { counted }
 }
 
-/// The first partition from `from` on that has unsent grants and can get a message.
-pub(super) fn next_receiver(state: &State, mut from: i64) -> Option<i64> {
-    loop {
-        let (partition, ..) = state.unsent_credits.first_from((from, 0, i64::MIN))?;
-        if state.is_permit_link_free(partition) {
-            return Some(partition);
-        }
-        from = partition + 1;
-    }
-}
-
 /// The partition with unsent grants that will be stalled first, and when.
 pub(super) fn next_stall(state: &State) -> Option<(i64, i64)> {
     let next = |from| state.unsent_credits.first_from((from, 0, i64::MIN)).map(|it| it.0);

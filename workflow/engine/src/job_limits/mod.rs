@@ -42,6 +42,7 @@ use crate::context::{Context, Outcome};
 use crate::limits::{PERMIT_ROWS_REMOVED_MAX, PERMIT_STALL_MS};
 use crate::processor::{Processor, decode, job_policy};
 use crate::state::{AccountId, Counter, LimitRow, LinkRow, PENDING_RENEWAL, State, WHOLE_LIMIT};
+use crate::table::Ordered;
 use scheduler::Scheduler;
 
 /// The partition that lends permits.
@@ -178,7 +179,7 @@ pub fn next_step_ms(state: &State, config: &EngineConfig) -> Option<i64> {
     }
     if next_unsettled(state, config).is_some()
         || !state.dropped_lenders.is_empty()
-        || compat::next_receiver(state, 0).or_else(|| lenders::next_receiver(state, 0)).is_some()
+        || [&state.unsent_loans, &state.unsent_credits].iter().any(|it| next_receiver(state, it, 0).is_some())
     {
         return Some(0);
     }
@@ -280,16 +281,27 @@ fn exchange(context: &mut Context<'_, '_, '_>, changes: &mut Changes, mut report
     );
     compat::refill_buckets(context, changes);
     let mut from = 0;
-    while let Some(partition) = compat::next_receiver(context.state, from) {
+    while let Some(partition) = next_receiver(context.state, &context.state.unsent_loans, from) {
         let grants = compat::take_grants(context, changes, partition);
         send(context, changes, partition, JobPermitIntent::Grant, &grants);
         from = partition + 1;
     }
     Scheduler::run(context, changes, |scheduler| scheduler.take_due());
     let mut from = 0;
-    while let Some(partition) = lenders::next_receiver(context.state, from) {
+    while let Some(partition) = next_receiver(context.state, &context.state.unsent_credits, from) {
         let grants = lenders::take_grants(context, changes, partition);
         send(context, changes, partition, JobPermitIntent::Grant, &grants);
+        from = partition + 1;
+    }
+}
+
+/// The first partition from `from` on that has unsent grants and can get a message.
+fn next_receiver(state: &State, unsent: &Ordered<(i64, i64, i64)>, mut from: i64) -> Option<i64> {
+    loop {
+        let (partition, ..) = unsent.first_from((from, 0, i64::MIN))?;
+        if state.is_permit_link_free(partition) {
+            return Some(partition);
+        }
         from = partition + 1;
     }
 }

@@ -74,7 +74,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let mut encoded = context.buffers.take();
         decided.put(&mut encoded);
         let rejection = (RejectionType::InvalidArgument, &*error.recorded);
-        let outcome = context.reject_with_details(rejection, &error.answered, &encoded);
+        let outcome = context.reject_as(rejection, (rejection.0, &error.answered), &encoded);
         context.buffers.give(encoded);
         return outcome;
     }

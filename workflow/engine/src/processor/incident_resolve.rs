@@ -30,7 +30,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
              but job with key '{job_key}' has no retries left. \
              Please update the job retries and retry resolving the incident"
         );
-        return context.reject_as(RejectionType::InvalidState, RejectionType::NotFound, &reason, body);
+        let recorded = (RejectionType::InvalidState, &*reason);
+        return context.reject_as(recorded, (RejectionType::NotFound, &reason), body);
     }
     let keeps_listeners = job_key < 0 && !listeners::has_failed_expression(context, element_instance_key);
     let written = incidents::resolved(context, key, keeps_listeners);

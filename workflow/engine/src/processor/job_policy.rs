@@ -55,11 +55,8 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         Err((rejection, but)) => {
             let subject = if is_named { "job limit" } else { "policy of job type" };
             let details = format!("Expected to change the {subject} '{job_type:.100}', but {but}");
-            return context.reject_with_details(
-                (rejection, "Expected to change a job policy, but could not"),
-                &details,
-                &[],
-            );
+            let recorded = (rejection, "Expected to change a job policy, but could not");
+            return context.reject_as(recorded, (rejection, &details), &[]);
         }
     };
     let roll_back = |but: &str| {

@@ -120,8 +120,6 @@ pub struct DecisionService {
     pub variable: Variable,
     /// The decisions whose results are the result of the service.
     pub output_decisions: Vec<Arc<str>>,
-    /// The decisions that the service evaluates internally.
-    pub encapsulated_decisions: Vec<Arc<str>>,
     /// The decisions whose results the caller passes.
     pub input_decisions: Vec<Arc<str>>,
     /// The input data that the caller passes.

@@ -203,7 +203,6 @@ impl<'a> Reader<'a> {
             variable: self.result_variable(node, &name),
             name,
             output_decisions: targets("outputDecision"),
-            encapsulated_decisions: targets("encapsulatedDecision"),
             input_decisions: targets("inputDecision"),
             input_data: targets("inputData"),
         }

@@ -106,11 +106,6 @@ impl Interval {
         let at = i64::try_from(nanos.div_euclid(NANOS_PER_MS)).ok()?;
         at.checked_add(self.milliseconds.checked_mul(count)?)
     }
-
-    /// Whether the duration is zero.
-    pub fn is_zero(&self) -> bool {
-        *self == Self::default()
-    }
 }
 
 fn sign(text: &str) -> (i64, &str) {

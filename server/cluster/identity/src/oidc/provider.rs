@@ -11,6 +11,7 @@ use thiserror::Error;
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
+use tidemill_net::tls::{TlsError, read_certificates};
 use tidemill_outbound::{ClientTls, Trust};
 use tokio::sync::watch;
 
@@ -21,7 +22,6 @@ use super::token_kind::TokenKind;
 use super::{claim, signature, token_owner};
 use crate::CallerKind;
 use crate::limits::TOKEN_GROUP_COUNT_MAX;
-use crate::tls::{EndpointTlsError, certificates};
 
 /// How often the keys are refetched, so that revoked keys stop being accepted.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
@@ -80,7 +80,10 @@ pub enum OidcError {
     /// The issuer or the JWKS URL is not an HTTP or HTTPS URL.
     #[error("the issuer {0} is not an http:// or https:// URL")]
     InvalidUrl(String),
-    /// The file with the CA certificates or the client secret is unreadable or invalid.
+    /// The file with the CA certificates is unreadable or invalid.
+    #[error(transparent)]
+    Authority(#[from] TlsError),
+    /// The file with the client secret is unreadable or invalid.
     #[error("{path}: {message}")]
     File {
         /// The path of the file.
@@ -276,8 +279,7 @@ impl Provider {
 }
 
 fn tls_config(settings: &OidcSettings) -> Result<ClientTls, OidcError> {
-    let roots = settings.authority.as_deref().map(certificates).transpose();
-    let roots = roots.map_err(|EndpointTlsError { path, message }| OidcError::File { path, message })?;
+    let roots = settings.authority.as_deref().map(read_certificates).transpose()?;
     Ok(ClientTls::trusting(Trust::also(roots.unwrap_or_default())))
 }
 
