@@ -33,6 +33,7 @@ from tests.harness import (
     same,
     tidemill,
 )
+from tests.harness.networks import enter_private_network
 
 suite = Suite("standby")
 HOSTS = "dr0,dr1,dr2"
@@ -329,4 +330,5 @@ def bucket():
 
 
 if __name__ == "__main__":
+    enter_private_network()
     sys.exit(suite.main())

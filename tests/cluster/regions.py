@@ -16,6 +16,7 @@ from tests.cluster.members import members_of, replicas_of
 from tests.cluster.partitions import MESSAGE_WAIT, Orders
 from tests.cluster.zoned_network import ZonedNamespaces
 from tests.harness import TIMEOUT_SECONDS, Cluster, Suite, eventually, expect
+from tests.harness.networks import enter_private_network
 
 suite = Suite("regions")
 TWO_ZONES = ["west", "west", "east", "east"]
@@ -194,4 +195,5 @@ def refusals_and_crashes():
 
 
 if __name__ == "__main__":
+    enter_private_network()
     sys.exit(suite.main())

@@ -29,7 +29,7 @@ from tests.cluster import (
 )
 from tests.cluster import disturbances as what
 from tests.harness import Cluster, Skipped, Suite
-from tests.harness.networks import Loopback, Namespaces
+from tests.harness.networks import Loopback, Namespaces, enter_private_network
 
 
 def cut(sending, receiving):
@@ -120,6 +120,7 @@ def main(options):
 
 
 if __name__ == "__main__":
+    enter_private_network()
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=12, help="seconds of load of each part")
     parser.add_argument("--share", default="1/1", metavar="K/N", help="run every Nth part, starting with the Kth")

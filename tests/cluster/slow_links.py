@@ -11,9 +11,7 @@ import functools
 import json
 import os
 import random
-import shutil
 import socket
-import subprocess
 import sys
 import threading
 import time
@@ -34,26 +32,15 @@ from tests.harness import (
     temporary_directory,
 )
 from tests.harness.certificates import P256
-from tests.harness.networks import Loopback
+from tests.harness.networks import IN_PRIVATE_NETWORK, Loopback, enter_private_network
 from tests.harness.rpc import Client, protocol
 
 NARROW_NETWORK = (
     "ip link set lo up mtu 1500"
     " && echo 4096 8192 8192 > /proc/sys/net/ipv4/tcp_wmem && echo 4096 49152 49152 > /proc/sys/net/ipv4/tcp_rmem"
 )
-IN_NAMESPACE = "TEST_IN_NARROW_NETWORK"
 # Around the limits of TLS records, of the direct path for requests, and of the buffers of TLS and HTTP/2.
 SIZES = [100, 17_000, 70_000, 100_000, 130_000, 190_000, 300_000, 700_000]
-
-
-def restart_in_namespace():
-    """Returns only inside the namespace, or if there can be none."""
-    if IN_NAMESPACE in os.environ or not shutil.which("unshare"):
-        return
-    shell = ["unshare", "-n" if os.geteuid() == 0 else "-rn", "sh", "-c"]
-    if subprocess.run([*shell, NARROW_NETWORK]).returncode == 0:
-        command = [*shell, f'{NARROW_NETWORK} && exec "$@"', "sh", sys.executable, *sys.orig_argv[1:]]
-        os.execvpe("unshare", command, {**os.environ, IN_NAMESPACE: "1"})
 
 
 class SlowLink:
@@ -188,13 +175,13 @@ def congestion(size, has_tls):
 
 
 def run(check, argument, has_tls):
-    if IN_NAMESPACE not in os.environ:
+    if IN_PRIVATE_NETWORK not in os.environ:
         raise Skipped("a network namespace needs `ip`, and `unshare` with root or user namespaces")
     check(argument, has_tls)
 
 
 def main():
-    restart_in_namespace()
+    enter_private_network(NARROW_NETWORK, needs_root=False)
     suite = Suite("slow links")
     checks = [(api, clients, api) for api in ["gRPC", "REST"]]
     checks += [(f"peers with --io {io}", peers, io) for io in ["auto", "portable"]]

@@ -28,7 +28,7 @@ from tests.harness.cli import is_optimised
 from tests.harness.clocks import SteppedClock
 from tests.harness.errors import OUTAGE
 from tests.harness.models import definitions, node
-from tests.harness.networks import Namespaces
+from tests.harness.networks import Namespaces, enter_private_network
 from tests.harness.ports import free_address
 
 suite = Suite("surroundings")
@@ -451,4 +451,5 @@ def remembered_start():
 
 
 if __name__ == "__main__":
+    enter_private_network()
     sys.exit(suite.main())

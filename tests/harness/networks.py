@@ -4,12 +4,17 @@
 
 To cut a link in one direction, the sender gets an unused hardware address for the receiver, so its packets are dropped
 silently. Clients are on the bridge, and still reach every broker.
+
+The bridge must not be in the host's namespace: when an address or a link changes there, Chromium cancels its requests, also those
+to the loopback interface, and a concurrent test of the console fails. Call `enter_private_network` when the program starts.
 """
 
 import itertools
 import os
 import random
+import shutil
 import subprocess
+import sys
 from collections.abc import Sequence
 from typing import Self
 
@@ -17,6 +22,7 @@ from .checks import Skipped, require
 from .ports import free_address
 
 UNUSED_HARDWARE_ADDRESS = "02:00:00:00:00:99"
+IN_PRIVATE_NETWORK = "TEST_IN_PRIVATE_NETWORK"
 
 
 class Loopback:
@@ -48,8 +54,19 @@ def ip(*words: object, check: bool = True) -> None:
         raise OSError(f"ip {' '.join(map(str, words))}: {done.stderr.strip()}")
 
 
+def enter_private_network(setup: str = "ip link set lo up", needs_root: bool = True) -> None:
+    """Runs this program again in a new network namespace. Returns only inside it, or if none can be created."""
+    is_root = os.geteuid() == 0
+    if IN_PRIVATE_NETWORK in os.environ or not shutil.which("unshare") or (needs_root and not is_root):
+        return
+    shell = ["unshare", "-n" if is_root else "-rn", "sh", "-c"]
+    if subprocess.run([*shell, setup]).returncode == 0:
+        command = [*shell, f'{setup} && exec "$@"', "sh", sys.executable, *sys.orig_argv[1:]]
+        os.execvpe("unshare", command, {**os.environ, IN_PRIVATE_NETWORK: "1"})
+
+
 class Namespaces(Loopback):
-    """Without root or `ip`, it skips the check."""
+    """Outside of `enter_private_network`, it skips the check."""
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -61,8 +78,8 @@ class Namespaces(Loopback):
         self.bridge = f"{self.tag}b"
 
     def __enter__(self) -> Self:
-        if os.geteuid() != 0:
-            raise Skipped("network namespaces need root")
+        if IN_PRIVATE_NETWORK not in os.environ:
+            raise Skipped("network namespaces need root, `ip`, `unshare` and a call of `enter_private_network`")
         try:
             ip("link", "add", self.bridge, "type", "bridge")
             self.cleanups.append(("link", "del", self.bridge))
