@@ -3,10 +3,11 @@
 import contextlib
 import re
 import zlib
-
-import zstandard
+from compression import zstd
 
 from tests.history.sqlite_copy import query_copy
+
+ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 
 
 def contents(path):
@@ -20,9 +21,9 @@ def contents(path):
         parts += [zlib.decompress(data) for (data,) in query_copy(path, "SELECT data FROM chunk")]
     for part in parts:
         yield part
-        for frame in re.finditer(re.escape(zstandard.FRAME_HEADER), part):
-            with contextlib.suppress(zstandard.ZstdError):
-                yield zstandard.ZstdDecompressor().decompressobj().decompress(part[frame.start():])
+        for frame in re.finditer(re.escape(ZSTD_MAGIC), part):
+            with contextlib.suppress(zstd.ZstdError):
+                yield zstd.ZstdDecompressor().decompress(part[frame.start():])
 
 
 def files_with(data_dir, text):
