@@ -14,7 +14,7 @@ from tests.released import newer
 HERE = pathlib.Path(__file__).resolve().parent
 
 # "0.3" predates the record types of `newer.py`, and its history lacks their columns.
-RELEASES = ["0.1", "0.2", "0.3", "0.3-engine", "0.3.0", "0.4.0"]
+RELEASES = ["0.1", "0.2", "0.3", "0.3-engine", "0.3.0", "0.4.0", "0.5.0"]
 USER, PASSWORD = "keeper", "password-of-the-archive"
 TOPICS = ["default", "second"]
 SEARCHES = ["process-instances", "element-instances", "variables", "jobs", "incidents", "audit-logs", "users"]
