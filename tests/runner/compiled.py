@@ -22,17 +22,15 @@ def inputs(root: Path) -> list[str | Path]:
 
 
 def artifacts(root: Path, target: Path) -> Iterator[Path]:
-    """The files and directories of packages from a registry. Their names end with the hash of a compilation unit."""
+    """The directories of packages from a registry."""
     packages = tomllib.loads((root / "Cargo.lock").read_text())["package"]
     external = {package["name"] for package in packages if "source" in package}
-    units = (path.name.rpartition("-") for path in target.glob("debug/.fingerprint/*"))
-    hashes = {unit for package, _, unit in units if package in external}
-    for kind in (".fingerprint", "build", "deps"):
-        yield from (path for path in target.glob(f"debug/{kind}/*") if path.stem.rpartition("-")[2] in hashes)
+    return (path for path in target.glob("debug/build/*") if path.name in external)
 
 
 def versions(root: Path, target: Path) -> set[tuple[Path, int]]:
-    return {(path.relative_to(target), path.stat().st_mtime_ns) for path in artifacts(root, target) if path.is_file()}
+    outputs = (path for package in artifacts(root, target) for path in package.glob("*/out/*"))
+    return {(path.relative_to(target), path.stat().st_mtime_ns) for path in outputs if path.is_file()}
 
 
 @contextlib.contextmanager
@@ -52,13 +50,8 @@ def save(root: Path, target: Path) -> None:
             return
         cache.remove(entry)
         for path in artifacts(root, target):
-            copy = entry / path.relative_to(target)
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            # Both keep the modification times, which Cargo compares between a unit and its dependencies.
-            if path.is_dir():
-                shutil.copytree(path, copy, symlinks=True)
-            else:
-                shutil.copy2(path, copy)
+            # It keeps the modification times, which Cargo compares between a unit and its dependencies.
+            shutil.copytree(path, entry / path.relative_to(target), symlinks=True)
         cache.commit(entry)
 
 
