@@ -4,6 +4,9 @@
 use std::path::Path;
 use std::process::Command;
 
+// The dependency enables parallel compilation of the libraries' C code.
+use cc as _;
+
 fn git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;

@@ -39,9 +39,9 @@ class Clone:
         self.root = directory / name
         for path in ("tests/runner", "tests/harness", "tests/clients/python", ".cargo"):
             shutil.copytree(ROOT / path, self.root / path)
-        for path in ("test", "build", "demo", "tests/seeds", ".gitignore", "rust-toolchain.toml"):
+        for path in ("test", "build", "demo", "tests/seeds", ".gitignore"):
             shutil.copy(ROOT / path, self.root / path)
-        self.write("Cargo.toml", '[workspace]\nmembers = []\n[package]\nname = "own"\nedition = "2024"\n[dependencies]\nitoa = "1"\n')
+        self.write("Cargo.toml", '[workspace]\nmembers = []\n[package]\nname = "own"\nedition = "2024"\nrust-version = "1.100"\n[dependencies]\nitoa = "1"\n')
         self.write("src/main.rs", f'fn main() {{ println!("from {name}"); }}')
         (itoa,) = re.findall(r'(?s)\[\[package]]\nname = "itoa".*?\n\n', (ROOT / "Cargo.lock").read_text())
         self.write("Cargo.lock", f'version = 4\n{itoa}[[package]]\nname = "own"\nversion = "0.0.0"\ndependencies = ["itoa"]\n')
@@ -220,17 +220,20 @@ def proxy():
         contains(clone.run("./test", "b", "--verbose", "a/", no_proxy="", NO_PROXY="x"), "[x,127.0.0.1,localhost x,127.0.0.1,localhost]")
 
 
-@suite.check("a missing compiler, Python or registry is reported with a remedy")
+@suite.check("a missing or old compiler, a missing Python or registry is reported with a remedy")
 def prerequisites():
     with temporary_directory() as directory:
         clone = Clone(directory)
-        for absent, remedy in {"cargo": "rustup.rs", "rustc": "rustup toolchain install", "cc": "build-essential", "python3": "apt install python3"}.items():
+        for absent, remedy in {"cargo": "rustup.rs", "rustc": "rustup default", "cc": "build-essential", "python3": "Python 3.15"}.items():
             (path := directory / f"without-{absent}").mkdir()
-            for name in {"bash", "dirname", "sed", "cargo", "rustc", "cc", "python3"} - {absent}:
+            for name in {"bash", "dirname", "sed", "sort", "cargo", "rustc", "cc", "python3"} - {absent}:
                 (path / name).symlink_to(os.path.realpath(sys.executable) if name == "python3" else shutil.which(name))
             contains(clone.run("./test", "build", code=1, PATH=str(path)), remedy)
             if absent != "python3":
                 contains(clone.run("./demo", code=1, PATH=str(path)), remedy)
+        clone.write("old/rustc", "#!/bin/sh\necho 'release: 1.99.0'\n")
+        (clone.root / "old/rustc").chmod(0o755)
+        contains(clone.run("./demo", code=1, PATH=f"{clone.root}/old:{os.environ['PATH']}"), "needs Rust 1.100 or later, but found 1.99.0")
         closed = f"http://{free_address()}/"
         clone.write(".cargo/config.toml", f'[source]\ncrates-io.replace-with = "closed"\nclosed.registry = "sparse+{closed}"\n')
         contains(clone.run("./demo", code=1, CARGO_NET_RETRY="0", CARGO_HOME=str(directory / "cargo")), "select a mirror")

@@ -67,7 +67,7 @@ fn list(directory: &Path, entry_count_max: usize, is_wanted: Wanted<'_>) -> Resu
         };
         let (path, kind) = (entry.path(), entry.file_type());
         let is_candidate = entry.depth() == 0 || !is_skipped(path);
-        let mut is_new = || entry.metadata().map_or(true, |file| visited.insert((file.dev(), file.ino())));
+        let mut is_new = || path.metadata().map_or(true, |file| visited.insert((file.dev(), file.ino())));
         if kind.is_dir() && !(is_candidate && is_new()) {
             entries.skip_current_dir();
         } else if kind.is_file() && is_candidate && is_wanted(path) && is_new() {

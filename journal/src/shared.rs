@@ -112,9 +112,9 @@ impl SegmentView {
 
     /// Registers a reader; `None` when the segment was removed from the log.
     pub(crate) fn enter(self: &Arc<Self>) -> Option<SegmentUse> {
-        let entered = self.users.fetch_update(Ordering::AcqRel, Ordering::Acquire, |users| {
-            (users != RETIRED).then_some(users + 1)
-        });
+        let entered = self
+            .users
+            .try_update(Ordering::AcqRel, Ordering::Acquire, |users| (users != RETIRED).then_some(users + 1));
         entered.ok().map(|_| SegmentUse(Arc::clone(self)))
     }
 

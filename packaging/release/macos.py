@@ -17,8 +17,7 @@ from .facts import Release, fail, run
 
 PROCESSORS = ("aarch64", "x86_64")
 VERSION_MIN = "11.0"
-# conda-forge has the standard library for macOS only for some versions of Rust.
-RUST_VERSION, ZIG_VERSION = "1.94.0", "0.17.1"
+ZIG_VERSION = "0.17.1"
 # The compilers pass these options for Apple's toolchain. Zig gets its target from the wrapper.
 WRAPPER = """#!/usr/bin/env bash
 arguments=()
@@ -34,17 +33,14 @@ exec {command} "${{arguments[@]}}"
 """
 
 
-def install_tools(tools: Path) -> None:
-    if (tools / "installed").exists():
-        return
-    conda = next(filter(None, map(shutil.which, ("micromamba", "mamba", "conda"))), None)
-    if not conda:
-        fail("the build for macOS needs micromamba, mamba or conda; to build only for Linux, use --target")
-    shutil.rmtree(tools, ignore_errors=True)
-    packages = [f"{name}={RUST_VERSION}" for name in ("rust", *(f"rust-std-{it}-apple-darwin" for it in PROCESSORS))]
-    run(conda, "create", "-y", "-q", "-p", tools / "rust", "--override-channels", "-c", "conda-forge", *packages)
-    run(sys.executable, "-m", "pip", "install", "--no-compile", "--target", tools, f"ziglang=={ZIG_VERSION}")
-    (tools / "installed").touch()
+def install_tools(tools: Path, triple: str) -> None:
+    if not shutil.which("rustup"):
+        fail("the build for macOS needs rustup; to build only for Linux, use --target")
+    run("rustup", "target", "add", triple)
+    if not (tools / "installed").exists():
+        shutil.rmtree(tools, ignore_errors=True)
+        run(sys.executable, "-m", "pip", "install", "--no-compile", "--target", tools, f"ziglang=={ZIG_VERSION}")
+        (tools / "installed").touch()
 
 
 def wrapper(path: Path, *command: str | Path) -> str:
@@ -57,13 +53,12 @@ def wrapper(path: Path, *command: str | Path) -> str:
 
 def build(release: Release, processor: str, profile: str) -> Path:
     target, tools = release.root / "target" / "macos", release.root / "target" / "tools" / "macos"
-    install_tools(tools)
     triple, zig = f"{processor}-apple-darwin", tools / "ziglang" / "zig"
+    install_tools(tools, triple)
     name, frameworks = triple.replace("-", "_"), release.root / "packaging" / "macos"
     compiler: list[str | Path] = [zig, "cc", "-target", f"{processor}-macos.{VERSION_MIN}", "-fno-sanitize=undefined"]
     environment = {
         **os.environ,
-        "RUSTC": str(tools / "rust" / "bin" / "rustc"),
         "CARGO_TARGET_DIR": str(target),
         "CARGO_ENCODED_RUSTFLAGS": f"-Cstrip=symbols\x1f--remap-path-prefix={release.root}=/tidemill",
         "MACOSX_DEPLOYMENT_TARGET": VERSION_MIN,

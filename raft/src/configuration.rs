@@ -175,7 +175,7 @@ impl ConfigurationChange {
             return None;
         }
         let mut change = Self { transition, count, ..Self::LEAVE };
-        for (slot, step) in change.steps.iter_mut().zip(steps.chunks_exact(9)) {
+        for (slot, step) in change.steps.iter_mut().zip(steps.as_chunks::<9>().0) {
             let id = NodeId::new(u64::from_le_bytes(step[1..].try_into().ok()?));
             *slot = match step[0] {
                 0 => Change::Voter(id),

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import zipfile
 
-from tests.harness import ROOT, Suite, expect, same, temporary_directory
+from tests.harness import ROOT, Skipped, Suite, expect, same, temporary_directory
 
 CPU_TYPES = {"aarch64": 0x0100000C, "x86_64": 0x01000007}
 LOAD_DYLIB, CODE_SIGNATURE, BUILD_VERSION = 0xC, 0x1D, 0x32
@@ -24,6 +24,8 @@ def load_commands(binary):
 
 
 def check(processor):
+    if subprocess.run(["rustup", "target", "add", f"{processor}-apple-darwin"]).returncode:
+        raise Skipped("needs Rust's standard library for macOS, which rustup could not download")
     with temporary_directory() as out:
         options = ["--target", f"macos-{processor}", "--profile", "dev", "--only", "python", "--only", "node"]
         subprocess.run([ROOT / "package", *options, "--out", out / "packages"], check=True)

@@ -465,7 +465,7 @@ def release_checks() -> Iterator[Step]:
     for processor in ("aarch64", "x86_64"):
         # The builds share their tools and their directory.
         command: list[str | Path] = ["flock", TARGET / "macos.lock", PYTHON, "-m", "tests.packages.macos", processor]
-        yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["micromamba"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+        yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["rustup"], cores=2, seconds_max=BUILD_SECONDS_MAX)
     kubernetes = ["install/helm", "install/etcd", "install/kubernetes", "install/release-0.4"]
     yield optimised(suite("kubernetes", "packages.kubernetes", after=kubernetes, needs=["openssl", "root", GIT_HISTORY]))
     yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))

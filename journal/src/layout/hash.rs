@@ -56,8 +56,8 @@ pub fn copy_and_checksum(target: &mut [u8], head: &[u64; HEAD_WORDS], source: &[
 fn checksum_in_parts(head: &[u64; HEAD_WORDS], bytes: &[u8]) -> u64 {
     let length = HEAD_BYTES + bytes.len();
     let mut message = [0; SHORT_BYTES_MAX];
-    for (place, word) in message.chunks_exact_mut(8).zip(head) {
-        place.copy_from_slice(&word.to_le_bytes());
+    for (place, word) in message.as_chunks_mut().0.iter_mut().zip(head) {
+        *place = word.to_le_bytes();
     }
     if length <= SHORT_BYTES_MAX {
         message[HEAD_BYTES..length].copy_from_slice(bytes);

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -95,7 +95,7 @@ impl PeerTls {
     /// # Errors
     /// A file cannot be used, or key and certificate do not match.
     pub fn load(certificate: &Path, key: &Path, authority: &Path) -> Result<Self, TlsError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let chain = read_certificates(certificate)?;
         let secret = read_private_key(key)?;
         let mut roots = RootCertStore::empty();
@@ -168,7 +168,7 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError>
     let invalid = |message| TlsError::File { path: path.into(), message };
     let key = PrivateKeyDer::from_pem_file(path)
         .map_err(|error| invalid(format!("cannot read a private key from the file: {error}")))?;
-    match ring::default_provider().key_provider.load_private_key(key.clone_key()) {
+    match aws_lc_rs::default_provider().key_provider.load_private_key(key.clone_key()) {
         Ok(_) => Ok(key),
         Err(_) => Err(invalid(
             "unsupported private key: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits"

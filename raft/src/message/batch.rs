@@ -101,7 +101,7 @@ pub fn decode(frame: &[u8], mut take: impl FnMut(PartitionId, Message)) -> Resul
     if !from.is_some() || !to.is_some() {
         return Err(invalid("replica"));
     }
-    let read = |item: &[u8]| {
+    let read = |item: &[u8; ITEM_BYTES]| {
         let first = get(item, 0);
         let numbers = [get(item, 16), get(item, 24), get(item, 32), get(item, 40)];
         let partition = PartitionId::new(first as u32)?;
@@ -129,9 +129,10 @@ pub fn decode(frame: &[u8], mut take: impl FnMut(PartitionId, Message)) -> Resul
         };
         Some((partition, Message { from, to, term, body }))
     };
-    if items.chunks_exact(ITEM_BYTES).any(|item| read(item).is_none()) {
+    let (items, _) = items.as_chunks::<ITEM_BYTES>();
+    if items.iter().any(|item| read(item).is_none()) {
         return Err(invalid("heartbeat"));
     }
-    items.chunks_exact(ITEM_BYTES).filter_map(read).for_each(|(partition, message)| take(partition, message));
+    items.iter().filter_map(read).for_each(|(partition, message)| take(partition, message));
     Ok(())
 }

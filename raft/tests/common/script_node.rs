@@ -115,9 +115,9 @@ impl Node {
             assert!(round < 100, "the output never drains");
             self.raft.validate().unwrap();
             let output = self.raft.output();
-            let messages: Vec<_> = output.messages.drain(..).collect();
-            let operations: Vec<_> = output.log.drain(..).collect();
-            let snapshots: Vec<_> = output.snapshots.drain(..).collect();
+            let messages: Vec<_> = std::mem::take(&mut output.messages);
+            let operations: Vec<_> = std::mem::take(&mut output.log);
+            let snapshots: Vec<_> = std::mem::take(&mut output.snapshots);
             self.version = output.hard_state.map_or(self.version, |write| write.version);
             assert!(output.alarms.is_empty(), "{:?}", output.alarms);
             output.clear();

@@ -118,9 +118,9 @@ impl World {
         let count = self.nodes.len();
         let kind = self.rng.below(4);
         let isolated = self.rng.below(count);
-        for from in 0..count {
-            for to in 0..count {
-                self.cut[from][to] = match kind {
+        for (from, links) in self.cut.iter_mut().enumerate().take(count) {
+            for (to, is_cut) in links.iter_mut().enumerate().take(count) {
+                *is_cut = match kind {
                     // Isolate one node in both directions, let it only send, let it only receive, or heal the network.
                     0 => (from == isolated) != (to == isolated),
                     1 => to == isolated,

@@ -16,7 +16,7 @@ const OPEN_MAX: usize = 100;
 /// Sends searches until the end of the runtime.
 pub async fn run(shared: Rc<Shared>, client: RestClient) {
     let (mut interval, open) = (tokio::time::interval(INTERVAL), Rc::new(()));
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         let due = interval.tick().await.into_std();
         if Rc::strong_count(&open) > OPEN_MAX {
             shared.failed("search", &tonic::Status::deadline_exceeded("too many searches are waiting"));

@@ -119,7 +119,7 @@ impl DocumentOrder {
         let capacity = self.slots.len() / 2;
         if self.size > capacity * 65 / 100 {
             let old = std::mem::replace(&mut self.slots, vec![MISSING; 4 * capacity]);
-            for pair in old.chunks_exact(2).filter(|pair| pair[1] != MISSING) {
+            for pair in old.as_chunks::<2>().0.iter().filter(|pair| pair[1] != MISSING) {
                 self.insert(pair[0], pair[1]);
             }
         }

@@ -66,6 +66,8 @@ fn expressions() {
         ("fromAi(a, \"what\", \"number\")", "5"),
         ("replace(\"hello world\", \"(\\w+) (\\w+)\", \"$2 $1\")", "world hello"),
         ("matches(\"foobar\", \"^fo*b(?=a)\")", "true"),
+        (r#"replace("a<b>", "\\<b\\Q>\\E", "!")"#, "a!"),
+        (r#"matches("aBC", "(a(?i)b)c")"#, "false"),
         ("split(\"a;;b;\", \";\")", "[\"a\", \"\", \"b\", \"\"]"),
         ("(function(x, y) x + y)(1, 2)", "3"),
         ("{f: function(x) x * a}.f(3)", "15"),

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use ring::hmac;
-use ring::rand::SystemRandom;
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
 
 /// The HMAC-SHA256 of a secret or a name.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

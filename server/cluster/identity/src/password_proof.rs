@@ -1,8 +1,8 @@
 //! Evidence that a user has entered their password. Console sessions store it instead of the password.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use crate::access::Directory;

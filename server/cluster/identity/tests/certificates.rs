@@ -46,7 +46,7 @@ async fn connect(
     authority: &Authority,
     client_cert: Option<&(String, String)>,
 ) -> Result<(CertificateDer<'static>, Option<Arc<str>>), String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap()).unwrap();
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();

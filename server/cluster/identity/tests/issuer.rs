@@ -7,10 +7,10 @@ use std::net::TcpListener;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 use tidemill_identity::oidc::OidcSettings;
@@ -26,7 +26,7 @@ impl Signer {
         let random = SystemRandom::new();
         let method = &ECDSA_P256_SHA256_FIXED_SIGNING;
         let document = EcdsaKeyPair::generate_pkcs8(method, &random).expect("a key");
-        let pair = EcdsaKeyPair::from_pkcs8(method, document.as_ref(), &random).expect("a key");
+        let pair = EcdsaKeyPair::from_pkcs8(method, document.as_ref()).expect("a key");
         Self { id: id.to_owned(), pair }
     }
 

@@ -1,6 +1,6 @@
 //! The names of the objects in a store.
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 
 use crate::Document;
 

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use bytes::Bytes;
-use ring::rand::{SecureRandom, SystemRandom};
 use tidemill_cluster::{ClusterView, Lineage, Problem};
 use tidemill_core::ErrorContext;
 use tidemill_core::background::locked;

@@ -266,7 +266,7 @@ fn append(path: &Path, line: &[u8]) -> io::Result<()> {
     let directory = path.parent().expect("the file is in a directory");
     fs::create_dir_all(directory)?;
     let mut file = File::options().read(true).append(true).create(true).open(path)?;
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     match file.metadata()?.len() {
         0 => {
             tracing::warn!(path = %path.display(), "a sink's target rejected a record; see the dead-letter file");
@@ -275,7 +275,7 @@ fn append(path: &Path, line: &[u8]) -> io::Result<()> {
         length => file.read_exact_at(&mut last, length - 1)?,
     }
     // A crash may have left an incomplete line.
-    let start: &[u8] = if last == [b'\n'] { b"" } else { b"\n" };
+    let start: &[u8] = if last == *b"\n" { b"" } else { b"\n" };
     file.write_all(&[start, line, b"\n"].concat())?;
     file.sync_data()
 }

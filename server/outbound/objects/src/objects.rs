@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use aws_lc_rs::rand::{SystemRandom, generate};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
 use object_store::signer::{SignedUrlOptions, Signer};
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
-use ring::rand::{SystemRandom, generate};
 use tidemill_core::{ContextError, ErrorContext};
 use tokio::runtime::Runtime;
 

@@ -289,7 +289,10 @@ impl HardStateFile {
             let version = self.written.version + 2;
             let vote = StoredState { version, ..vote };
             let mut side = vec![0; SIDE_BYTES];
-            side.chunks_exact_mut(COPY_BYTES).for_each(|copy| encode(&vote, self.identity, copy));
+            side.as_chunks_mut::<COPY_BYTES>()
+                .0
+                .iter_mut()
+                .for_each(|copy| encode(&vote, self.identity, copy));
             files.write_at(&self.file, (version % 2) * SIDE_BYTES as u64, &side)?;
             files.sync_data(&self.file)?;
             self.written = StoredState { version: version - 1, ..vote };
@@ -415,7 +418,7 @@ impl HardStateFile {
             self.buffer = Arc::new(AlignedBuffer::new(SIDE_BYTES));
         }
         let memory = Arc::get_mut(&mut self.buffer).expect("the buffer is not shared");
-        memory.chunks_exact_mut(COPY_BYTES).for_each(|copy| encode(&vote, self.identity, copy));
+        memory.as_chunks_mut::<COPY_BYTES>().0.iter_mut().for_each(|copy| encode(&vote, self.identity, copy));
         let hints_only = std::mem::take(&mut self.is_hints_only);
         self.is_durable = !hints_only;
         let durability = if hints_only { Durability::Volatile } else { Durability::Durable(self.method) };

@@ -32,8 +32,8 @@ pub fn take_configuration(bytes: &[u8]) -> Option<Configuration> {
     for set in &mut sets {
         let (count, tail) = rest.split_first()?;
         let (members, tail) = tail.split_at_checked(usize::from(*count) * 8)?;
-        for member in members.chunks_exact(8) {
-            let member = NodeId::new(u64::from_le_bytes(member.try_into().expect("eight bytes")));
+        for member in members.as_chunks().0 {
+            let member = NodeId::new(u64::from_le_bytes(*member));
             if !set.insert(member) {
                 return None;
             }

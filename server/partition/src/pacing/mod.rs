@@ -216,8 +216,8 @@ impl Partition {
         let sink_lag = self.log.journal().consumer_lag();
         pacing.sink_throttle.update(sink_lag, seconds);
         // Expensive work has its own queue (`fairness.rs`). It must not lower the limit for all other instances.
-        let queued_ns =
-            Some(self.state.take_queued_ns()).filter(|_| !interval.has_expensive_work).unwrap_or(0);
+        let queued_ns = self.state.take_queued_ns();
+        let queued_ns = if interval.has_expensive_work { 0 } else { queued_ns };
         pacing.controller.update(Sample {
             seconds,
             start_rate: f64::from(interval.start_count) / seconds,

@@ -149,11 +149,11 @@ pub(crate) fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
 }
 
 pub(crate) fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
-    let table = |bytes: &[u8]| {
+    let table = |bytes: &[u8; TABLE_BYTES]| {
         let table = u16::try_from(u64_at(bytes, 0)).ok()?;
         Some(TableDigest { table, row_count: u64_at(bytes, 8), total: u64_at(bytes, 16) })
     };
-    bytes.chunks_exact(TABLE_BYTES).map(table).collect()
+    bytes.as_chunks().0.iter().map(table).collect()
 }
 
 /// The first table whose rows differ between two states. Empty tables may be omitted.

@@ -39,8 +39,8 @@ fn a_lagging_replica_is_served_from_log_that_startup_skipped() {
         assert!(partition(&world, 0).leadership().term > term);
     }
     publish(&mut world, MANY);
-    for node in 0..2 {
-        world.replicas[node].partition.as_mut().expect("it runs").snapshots_mut().request();
+    for replica in &mut world.replicas[..2] {
+        replica.partition.as_mut().expect("it runs").snapshots_mut().request();
     }
     while (0..2).any(|node| partition(&world, node).snapshot_status().taken_count == 0) {
         world.reliable_round();

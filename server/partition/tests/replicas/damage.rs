@@ -207,8 +207,8 @@ fn disjoint_damage_in_all_logs_is_repaired() {
         let mut random = Random::new(seed);
         let mut hit: Vec<(u64, u64)> = Vec::new();
         let mut damaged = 0;
-        for node in 0..3 {
-            let disk = world.replicas[node].disk.clone();
+        for replica in &world.replicas[..3] {
+            let disk = replica.disk.clone();
             let all = blocks(&disk);
             for _ in 0..6 {
                 let block = &all[random.below(all.len() as u64 - 3) as usize];

@@ -8,10 +8,10 @@
 
 use std::io::{Read, Write};
 
+use aws_lc_rs::digest;
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
-use ring::digest;
 
 use crate::limits::OBJECT_BYTES_MAX;
 use crate::{BackupError, Key};

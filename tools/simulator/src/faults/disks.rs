@@ -86,9 +86,9 @@ impl World {
         }
         let partition = held[self.rng.below(held.len())];
         let mut last = u64::MAX;
-        for other in 0..self.hosts.len() {
-            if self.hosts[other].site.distribution.rank(partition, BrokerId(other as u32)).is_some() {
-                let replica = self.hosts[other].replica(partition)?;
+        for (other, host) in self.hosts.iter().enumerate() {
+            if host.site.distribution.rank(partition, BrokerId(other as u32)).is_some() {
+                let replica = host.replica(partition)?;
                 let durable =
                     replica.journal().durable_index().get().max(replica.snapshot_status().newest_index);
                 last = last.min(replica.applied_index().min(replica.committed_index()).min(durable));

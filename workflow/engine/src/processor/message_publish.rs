@@ -69,7 +69,7 @@ pub fn correlate_to_all(context: &mut Context<'_, '_, '_>, message: &MessageValu
 
 /// Whether the concatenated hashes contain this process.
 fn contains_process(processes: &[u8], id: u128) -> bool {
-    processes.chunks_exact(size_of::<u128>()).any(|other| other == id.to_le_bytes())
+    processes.as_chunks().0.contains(&id.to_le_bytes())
 }
 
 /// Writes MESSAGE_SUBSCRIPTION CORRELATING for one waiting subscription of each process. Returns their element

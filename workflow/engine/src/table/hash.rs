@@ -26,14 +26,13 @@ fn read_u64(bytes: &[u8]) -> u64 {
 #[inline(always)]
 pub(super) fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut state = seed ^ SECRET[0];
-    let mut blocks = bytes.chunks_exact(16);
-    for block in &mut blocks {
+    let (blocks, rest) = bytes.as_chunks::<16>();
+    for block in blocks {
         let (low, high) = (read_u64(&block[..8]), read_u64(&block[8..]));
         // The addition preserves `high` and the state if the product is 0.
         state =
             fold(low ^ SECRET[1], high ^ state).wrapping_add(high.rotate_left(23) ^ state.rotate_left(41));
     }
-    let rest = blocks.remainder();
     let (low, high) = match rest.split_at_checked(8) {
         Some((low, high)) => (read_u64(low), read_short(high)),
         None => (read_short(rest), 0),

@@ -73,10 +73,10 @@ impl<'a> Interpreter<'a, '_> {
         let syntax = self.syntax;
         let parts = syntax.list(parts);
         assert!(parts.len() % 2 == 1, "each condition has a branch");
-        for pair in parts.chunks_exact(2) {
-            let condition = self.eval(pair[0]);
+        for &[condition, branch] in parts.as_chunks().0 {
+            let condition = self.eval(condition);
             if self.boolean_or_null(condition)? == Some(true) {
-                return self.take_branch(pair[1]);
+                return self.take_branch(branch);
             }
         }
         self.take_branch(parts[parts.len() - 1])

@@ -59,7 +59,7 @@ fn index(value: &[u8]) -> Option<usize> {
 
 impl<'a> Entry<'a> {
     fn parse(encoded: &'a [u8]) -> Option<Self> {
-        let object = Some(Document(encoded)).filter(|_| Reader::new(encoded).map_length() == Some(2))?;
+        let object = (Reader::new(encoded).map_length() == Some(2)).then_some(Document(encoded))?;
         let steps = items(object.get("path")?).filter(|steps| steps.len() <= PATH_LENGTH_MAX)?;
         let step = |it| Reader::new(it).text().map(Step::Member).or_else(|| index(it).map(Step::Row));
         let path: Vec<_> = steps.map(step).collect::<Option<_>>()?;

@@ -34,7 +34,7 @@ fn respond(connection: &mut Connection<(), Counted>, stream: StreamId, choice: u
             open.set(open.get() + 1);
             connection.respond(stream, StatusCode::OK, &HeaderMap::new(), false);
             connection.send(stream, &vec![choice; usize::from(choice) * 300], Some(Counted(open.clone())));
-            if choice % 2 == 0 {
+            if choice.is_multiple_of(2) {
                 connection.finish(stream, &HeaderMap::new());
             }
         }

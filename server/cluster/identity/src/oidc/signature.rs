@@ -2,12 +2,12 @@
 
 use std::sync::Once;
 
+use aws_lc_rs::signature as methods;
+use aws_lc_rs::signature::{RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::signature;
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
-use ring::signature as methods;
-use ring::signature::{RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: no_signer,
@@ -71,7 +71,7 @@ impl signature::Verifier<Vec<u8>> for KeyVerifier {
             (DecodingKeyKind::SecretOrDer(point), _, Some(method)) => {
                 UnparsedPublicKey::new(method, point).verify(message, signature)
             }
-            _ => Err(ring::error::Unspecified),
+            _ => Err(aws_lc_rs::error::Unspecified),
         };
         checked.map_err(|_| signature::Error::new())
     }

@@ -126,7 +126,7 @@ impl TokenRequest {
         let parameters = [
             ("grant_type", Some(if is_refresh { "refresh_token" } else { "client_credentials" }.to_owned())),
             ("refresh_token", is_refresh.then(|| field.get("refreshToken").required()).transpose()?),
-            ("client_id", Some(id).filter(|_| !is_in_header)),
+            ("client_id", (!is_in_header).then_some(id)),
             ("client_secret", secret.filter(|_| !is_in_header)),
             ("audience", field.get("audience").text()?),
             ("scope", field.get("scopes").words()?),

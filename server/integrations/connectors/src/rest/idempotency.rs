@@ -1,6 +1,6 @@
 //! The `Idempotency-Key` of a call (draft-ietf-httpapi-idempotency-key-header).
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tidemill_model::input_branches::NONCE_HEADER;
 

@@ -1,10 +1,10 @@
 //! Checks the credentials of a request.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use http::header::WWW_AUTHENTICATE;
-use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use tidemill_identity::oidc::Rejected;
 use tidemill_model::webhook::{Authentication, Jwt};

@@ -1,9 +1,9 @@
 //! Makes the broker ignore a repeated request, by its message ID or its header `Idempotency-Key`.
 
+use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::Method;
-use ring::digest::{Context, SHA256};
 use serde_json::{Map, Value};
 use tidemill_record::submission::KEY_REUSED;
 

@@ -235,7 +235,7 @@ impl Shared {
     fn warn(&self, path: &str, cause: &str) {
         let now_ns = self.handler.context.clock.monotonic_ns();
         let postpone = |due_ns| (due_ns <= now_ns).then_some(now_ns + WARNING_INTERVAL_NS);
-        match self.next_warning_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postpone) {
+        match self.next_warning_ns.try_update(Ordering::Relaxed, Ordering::Relaxed, postpone) {
             Ok(_) => tracing::warn!(path, "a webhook request failed: {cause}"),
             Err(_) => tracing::debug!(path, "a webhook request failed: {cause}"),
         }

@@ -9,11 +9,11 @@
 //! | Stripe | `TIME.BODY` |
 //! | Twilio | `URL?QUERY` and the sorted form. For other bodies, the query has their hash. |
 
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hmac::{self, HMAC_SHA1_FOR_LEGACY_USE_ONLY as HMAC_SHA1, HMAC_SHA256, HMAC_SHA512, Key};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use http::Method;
-use ring::digest::{SHA256, digest};
-use ring::hmac::{self, HMAC_SHA1_FOR_LEGACY_USE_ONLY as HMAC_SHA1, HMAC_SHA256, HMAC_SHA512, Key};
 use tidemill_model::webhook::{Hmac, HmacAlgorithm, Signature, SignatureScheme};
 
 use super::request::Received;

@@ -66,7 +66,7 @@ pub fn put(plain: &[u8], out: &mut Vec<u8>) -> Extent {
 
 /// Appends a frame with a value in the Postcard format.
 pub fn put_value(value: &impl Serialize, out: &mut Vec<u8>) -> Extent {
-    put(&postcard::to_stdvec(value).expect("metadata is plain data"), out)
+    put(&postcard::to_vec(value).expect("metadata is plain data"), out)
 }
 
 /// The content of a frame.

@@ -95,7 +95,7 @@ impl KnownValues {
             by_hash.insert(hash, reference);
             reference
         });
-        Some(postcard::to_extend(&reference, vec![MARKER]).expect("numbers are plain data"))
+        Some(postcard::to_vec(&(MARKER, reference)).expect("numbers are plain data"))
     }
 
     /// Appends the pages of the current block.

@@ -87,9 +87,10 @@ impl AuditReplication {
                 (broker, self.peers.send(broker, &self.local.cursor(broker), self.peers.deadline_ns()))
             };
             for (broker, wait) in pending.drain(..).map(send).collect::<Vec<_>>() {
-                match wait()
-                    .and_then(|entries| Some(entries.has_more).filter(|_| self.local.merge(broker, entries)))
-                {
+                match wait().and_then(|entries| {
+                    let has_more = entries.has_more;
+                    self.local.merge(broker, entries).then_some(has_more)
+                }) {
                     Some(has_more) => pending.extend(has_more.then_some(broker)),
                     None => failed.push(broker),
                 }

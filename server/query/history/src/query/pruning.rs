@@ -99,7 +99,7 @@ fn of_condition(
             return of_definitions(table, &sql::test(field, test), view);
         }
         Some(link) => link.table(),
-        None => Some(table).filter(|_| field.within.is_empty()),
+        None => field.within.is_empty().then_some(table),
     };
     let Some(table) = table.filter(|_| *test != Test::Exists(false) || field.within.is_empty()) else {
         return Ok(Selection::EVERYTHING);

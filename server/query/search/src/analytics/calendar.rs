@@ -25,10 +25,11 @@ pub(super) fn zone(name: &str) -> Result<TimeZone, SearchError> {
 pub(super) fn intervals(period: Range<i64>, zone: &TimeZone) -> (&'static str, Vec<Range<i64>>) {
     const VALID: &str = "the time is within the range of dates";
     let [start, end] = [period.start, period.end].map(|it| it.clamp(DATES_MS.start, DATES_MS.end));
-    let first = Timestamp::from_millisecond(start).expect(VALID).to_zoned(zone.clone());
+    let first = Timestamp::from_millisecond(start).expect(VALID).to_zoned_datetime(zone.clone());
     let (date, weekday) = (first.date(), first.weekday().to_monday_zero_offset());
     let midnights = |date: Date, unit: Span| -> Box<dyn Iterator<Item = i64>> {
-        let midnight = |date: Date| date.to_zoned(zone.clone()).expect(VALID).timestamp().as_millisecond();
+        let midnight =
+            |date: Date| date.to_zoned_datetime(zone.clone()).expect(VALID).timestamp().as_millisecond();
         Box::new(date.series(unit).map(midnight))
     };
     let (name, mut starts): (_, Box<dyn Iterator<Item = i64>>) = match (end - start) / DAY_MS {

@@ -14,7 +14,7 @@ const OF_REQUESTER: &str = "t.key IN (SELECT b.instance FROM batch_item b WHERE 
 /// Identifies the instances that a user has started with a form. It is stored, and negative so that no batch operation has it.
 /// The hash is cryptographic because people may be able to choose their names.
 pub fn requester_key(name: &str) -> i64 {
-    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
+    let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, name.as_bytes());
     i64::from_le_bytes(*digest.as_ref().first_chunk().expect("it has 32 bytes")) | i64::MIN
 }
 

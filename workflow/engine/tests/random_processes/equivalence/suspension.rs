@@ -186,7 +186,7 @@ impl Disturbance for Suspensions {
 
     fn disturb(&mut self, runs: &mut Runs<'_>, pick: u64, delay: u64) -> Checked {
         self.finish(runs)?;
-        self.planned = Some((pick, delay)).filter(|_| delay > 0);
+        self.planned = (delay > 0).then_some((pick, delay));
         let instances = runs.undisturbed.observer.elements_by_path("PROCESS");
         if let Some((keys, path)) = pick_instance(&instances, &runs.disturbed, pick).filter(|_| delay == 0) {
             self.current = suspend(&mut runs.disturbed, keys)?;

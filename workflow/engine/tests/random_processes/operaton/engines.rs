@@ -246,7 +246,7 @@ impl Tidemill {
                 }
                 (["INCIDENT", "CREATED"], _) if value["errorType"] == "UNHANDLED_ERROR_EVENT" => {
                     failure = Some(Failure::UncaughtError);
-                    job_incident = Some(key).filter(|_| value["jobKey"] != -1);
+                    job_incident = (value["jobKey"] != -1).then_some(key);
                 }
                 (["INCIDENT" | "ERROR", "CREATED"], _) => failure = Some(Failure::Other(value.to_string())),
                 _ => {}

@@ -101,7 +101,8 @@ impl Pattern {
         // The parser limits the depth of the tree, and with it the recursion here.
         let tree = Expr::parse_tree(text).ok()?;
         let groups = 1 + count_groups(&tree.expr);
-        let names = tree.named_groups.into_iter().collect();
+        let names =
+            tree.named_groups.into_iter().filter_map(|(name, all)| Some((name, *all.last()?))).collect();
         let pattern = Pattern { groups, slots: 2 * groups as u32, names, ..Pattern::default() };
         let mut compiler = Compiler { pattern, next_group: 1, known_classes: HashMap::new(), bytes: 0 };
         compiler.node(&tree.expr)?;
@@ -185,9 +186,16 @@ impl Compiler {
                 return val.chars().try_for_each(|c| self.push(Instruction::Char(c)).map(drop));
             }
             Expr::Literal { val, casei: true } => self.class(node, || class::fold(class::single(val)?))?,
-            Expr::Delegate { inner, size: 1, casei } => self.class(node, || class::parse(inner, *casei))?,
-            Expr::Any { newline } => Instruction::Any { newline: *newline },
-            Expr::Assertion(assertion) => Instruction::Assert(*assertion),
+            Expr::Delegate { inner, casei } => self.class(node, || class::parse(inner, *casei))?,
+            Expr::Any { newline, crlf: false } => Instruction::Any { newline: *newline },
+            Expr::Assertion(
+                assertion @ (Assertion::StartText
+                | Assertion::EndText
+                | Assertion::StartLine { crlf: false }
+                | Assertion::EndLine { crlf: false }
+                | Assertion::WordBoundary
+                | Assertion::NotWordBoundary),
+            ) => Instruction::Assert(*assertion),
             Expr::ContinueFromPreviousMatchEnd => Instruction::SearchStart,
             Expr::Group(inner) => {
                 let group = self.next_group;
@@ -200,7 +208,7 @@ impl Compiler {
                 self.pattern.has_backreferences = true;
                 Instruction::Backreference { group: *group as u32, ignores_case: *casei }
             }
-            // Java has no conditionals and no subroutines.
+            // Java has no conditionals, subroutines or other assertions.
             _ => return None,
         };
         self.push(instruction).map(drop)
@@ -319,7 +327,8 @@ fn length(node: &Expr) -> (usize, bool) {
         Expr::Alt(parts) => {
             parts.iter().map(length).reduce(|a, b| (a.0.min(b.0), a == b && a.1)).unwrap_or((0, true))
         }
-        Expr::Group(inner) | Expr::AtomicGroup(inner) => length(inner),
+        Expr::Group(inner) => length(inner),
+        Expr::AtomicGroup(inner) => length(inner),
         Expr::Repeat { child, lo, hi, .. } => {
             let (least, is_fixed) = length(child);
             (least.saturating_mul(*lo), is_fixed && lo == hi)

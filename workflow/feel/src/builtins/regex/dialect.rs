@@ -102,10 +102,7 @@ fn escape<'r>(rest: &'r str, in_class: bool, comments: bool, output: &mut String
         'Q' => {
             let (literal, tail) = after.split_once("\\E").unwrap_or((after, ""));
             for c in literal.chars() {
-                if c.is_ascii_punctuation() || c == ' ' {
-                    output.push('\\');
-                }
-                output.push(c);
+                push_literal(output, c);
             }
             Some(tail)
         }
@@ -134,15 +131,19 @@ fn escape<'r>(rest: &'r str, in_class: bool, comments: bool, output: &mut String
             Some(after)
         }
         letter if letter.is_ascii_alphabetic() => None,
-        quoted if quoted.is_ascii() => {
-            output.extend(['\\', quoted]);
-            Some(after)
-        }
-        plain => {
-            output.push(plain);
+        quoted => {
+            push_literal(output, quoted);
             Some(after)
         }
     }
+}
+
+fn push_literal(output: &mut String, c: char) {
+    // For the parser, `\<` and `\>` are word boundaries.
+    if c.is_ascii() && !c.is_ascii_alphanumeric() && !matches!(c, '<' | '>') {
+        output.push('\\');
+    }
+    output.push(c);
 }
 
 fn push_class(output: &mut String, class: &str, negated: bool, in_class: bool) {

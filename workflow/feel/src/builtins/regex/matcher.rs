@@ -260,10 +260,9 @@ impl<'m> Matcher<'m> {
             Assertion::EndText => after.is_none(),
             Assertion::StartLine { .. } => before.is_none_or(|c| c == '\n'),
             Assertion::EndLine { .. } => after.is_none_or(|c| c == '\n'),
-            Assertion::LeftWordBoundary => !is_word(before) && is_word(after),
-            Assertion::RightWordBoundary => is_word(before) && !is_word(after),
             Assertion::WordBoundary => is_word(before) != is_word(after),
             Assertion::NotWordBoundary => is_word(before) == is_word(after),
+            _ => unreachable!("the compiler refuses other assertions"),
         }
     }
 }

@@ -72,9 +72,10 @@ fn matches_and_groups_equal_those_of_the_library() {
         for length in 0..16 {
             let text: String =
                 (0..length).map(|_| pick(&mut random, &["a", "a", "b", "é", " ", "\n"])).collect();
-            let groups =
-                |found: fancy_regex::Captures<'_>| found.iter().map(|it| it.map(|it| it.range())).collect();
-            let expected: Vec<Groups> = library.captures_iter(&text).flatten().map(groups).collect();
+            let groups = |found: fancy_regex::Captures<'_, str>| {
+                found.iter().map(|it| it.map(|it| it.range())).collect()
+            };
+            let expected: Vec<Groups> = library.captures_iter(text.as_str()).flatten().map(groups).collect();
             assert_eq!(all_matches(&pattern, &text), expected, "{source} in {text:?}");
             matched += expected.len();
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_identity::access::Directory;

@@ -5,12 +5,12 @@
 use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use ring::rand::SystemRandom;
-use ring::{digest, hmac, pbkdf2};
 use tidemill_sinks::Failure;
 
 use super::connection::Connection;
@@ -77,8 +77,8 @@ impl Login {
         handshake(connection, name)?;
         let mut send = |message| exchange(connection, message, &format!("the credentials of '{username}'"));
         let Some(scram) = scram else { return send(format!("\0{username}\0{password}")).map(drop) };
-        let nonce =
-            ring::rand::generate::<[u8; 24]>(&SystemRandom::new()).map_err(|_| "cannot generate a nonce")?;
+        let nonce = aws_lc_rs::rand::generate::<[u8; 24]>(&SystemRandom::new())
+            .map_err(|_| "cannot generate a nonce")?;
         scram.authenticate((username, &password), &STANDARD.encode(nonce.expose()), send)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::ClientConfig;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -25,7 +25,7 @@ pub(super) fn connector(
     ca_file: Option<&Path>,
     access: &Access,
 ) -> Result<MakeRustlsConnect, String> {
-    let (options, provider) = (&address.tls, Arc::new(ring::default_provider()));
+    let (options, provider) = (&address.tls, Arc::new(aws_lc_rs::default_provider()));
     let own_file = options.ca_file.as_deref().map(|path| access.path(path)).transpose()?;
     let ca_file = own_file.as_deref().or(ca_file);
     if ca_file.is_none() && options.verification(false) == Verification::Issuer {
