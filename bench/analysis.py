@@ -5,8 +5,6 @@
     bench/analysis.py test                       10,000 cases of the expense process
     bench/analysis.py replay                     the orders that a broker with the default settings has just run
 """
-from __future__ import annotations
-
 import argparse
 import json
 import os

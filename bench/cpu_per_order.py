@@ -6,8 +6,6 @@
 Each measurement starts new brokers with two partitions, and ends when their histories have stored all orders. The binaries take
 turns, and the load generator is always that of `--tidemill`.
 """
-from __future__ import annotations
-
 import argparse
 import importlib
 import pathlib

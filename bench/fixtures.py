@@ -5,8 +5,6 @@
 
 It needs pytest and Camunda's Python client, which `./test install/example-python` installs there.
 """
-from __future__ import annotations
-
 import argparse
 import os
 import pathlib

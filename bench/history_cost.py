@@ -8,8 +8,6 @@ A lasting instance waits three seconds between its tasks, and a brief one does n
 With `--orders`, it instead counts the bytes that the history writes for an order that lasts ten seconds, without searches and with ten
 per second.
 """
-from __future__ import annotations
-
 import argparse
 import importlib
 import pathlib

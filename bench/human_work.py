@@ -6,8 +6,6 @@
 Each part has its own broker, with authentication and otherwise the default settings. The clock of the first one is advanced
 while it is filled, so that the instances take up to two hours and finish over four weeks. With --folder, the data is kept.
 """
-from __future__ import annotations
-
 import argparse
 import datetime
 import pathlib

@@ -6,8 +6,6 @@
     bench/job_policies.py workers [--seconds 10]           the share of a limit that the clients' default workers reach
     bench/job_policies.py memory [--count 10000000]        the memory for idempotency keys, with --memory 1G
 """
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

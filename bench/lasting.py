@@ -6,8 +6,6 @@
 Each round overloads a new broker, and then measures searches at 70% of the rate that it has sustained. With `--other`, the two
 binaries take turns. The load generator is always that of `--tidemill`.
 """
-from __future__ import annotations
-
 import argparse
 import importlib
 import json

@@ -5,8 +5,6 @@
 
 Each measurement uses a new broker with the default settings, and ends when searches find all of the work.
 """
-from __future__ import annotations
-
 import argparse
 import importlib
 import pathlib

@@ -10,8 +10,6 @@ do, or a job stream with --worker-mode stream. The exit status is 1 if the ratio
 Each round also prints the CPU time per instance, which depends less on other work on the machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import collections
 import contextlib

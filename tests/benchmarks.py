@@ -1,8 +1,6 @@
 """The scripts that measure Tidemill beside other systems, without those systems: turns, medians, ratios, arguments, and the
 plan of the installation. Also the growth detector of the soak test, and the CPUs of the scaling curve."""
 
-from __future__ import annotations
-
 import importlib.machinery
 import os
 import pathlib

@@ -327,7 +327,7 @@ def term(cluster: Any) -> int:
     return max(int(measuring.terms(broker).get(1, 0)) for broker in cluster.brokers)
 
 
-def repeat(request: Request, numbers: "itertools.count[int]", count_max: float, deadline: float) -> int:
+def repeat(request: Request, numbers: itertools.count[int], count_max: float, deadline: float) -> int:
     """Sends one request after the other. Returns how many have succeeded."""
     succeeded = 0
     while time.monotonic() < deadline and (number := next(numbers)) < count_max:

@@ -33,7 +33,7 @@ class Release:
     time: int
 
     @staticmethod
-    def of(root: pathlib.Path, out: pathlib.Path) -> "Release":
+    def of(root: pathlib.Path, out: pathlib.Path) -> Release:
         version = tomllib.loads((root / "Cargo.toml").read_text())["workspace"]["package"]["version"]
         commit, time = os.environ.get("TIDEMILL_COMMIT"), os.environ.get("SOURCE_DATE_EPOCH")
         if not (commit and time):

@@ -117,7 +117,7 @@ class Reader:
         if own_home:
             self.environment |= {"HOME": str(self.home), "XDG_CACHE_HOME": str(self.home / ".cache")}
 
-    def __enter__(self) -> "Reader":
+    def __enter__(self) -> Reader:
         return self
 
     def __exit__(self, failure: object, *_: object) -> None:

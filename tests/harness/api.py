@@ -13,7 +13,7 @@ class Api(Http):
 
     base_path = "/v2/"
 
-    def client(self, user: str | None = None, topic: str | None = None, keep_alive: bool = False) -> "Api":
+    def client(self, user: str | None = None, topic: str | None = None, keep_alive: bool = False) -> Api:
         """Another client of the same broker. It is anonymous unless it has a user."""
         headers = (basic(user) if user else {}) | ({"tidemill-topic": topic} if topic else {})
         return Api(self.http, headers, self.tls, keep_alive)

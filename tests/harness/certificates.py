@@ -34,7 +34,7 @@ class Authority:
                 extensions, "-out", pem, data=request)
         return pem, key
 
-    def peer_flags(self, signer: "Authority | None" = None) -> list[str | Path]:
+    def peer_flags(self, signer: Authority | None = None) -> list[str | Path]:
         """The flags of a broker that trusts this authority, and has a certificate from it or from `signer`."""
         signer = signer or self
         pem, key = signer.sign(f"peer-of-{signer.pem.stem}", "*.peers.tidemill")

@@ -22,7 +22,7 @@ ADDRESS_FLAGS = ("--metrics-addr", "--webhook-addr")
 class Leaders:
     """The other two brokers. They have the settings of the follower, and restart with it only if those have changed."""
 
-    def __init__(self, follower: "Broker", brokers: list["Broker"]) -> None:
+    def __init__(self, follower: Broker, brokers: list[Broker]) -> None:
         self.follower, self.brokers = follower, brokers
         self.settings: object = None
         peers = [free_address() for _ in range(3)]

@@ -2,17 +2,15 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from .errors import Errors, Refused
 
-T = TypeVar("T")
 # It only ends a test that hangs, so it allows for a very busy machine.
 TIMEOUT_SECONDS = 120
 
 
-def eventually(what: str | Callable[[], str], function: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS,
-               pause: float | None = None, retry_on: Errors | None = None) -> T:
+def eventually[T](what: str | Callable[[], str], function: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS,
+                  pause: float | None = None, retry_on: Errors | None = None) -> T:
     """Polls `function`, and returns its first true result. Any error ends the wait, unless `retry_on` names it.
 
     `what` describes the awaited state, and can be a function that is called at the timeout. By default, the pause grows
@@ -34,6 +32,6 @@ def eventually(what: str | Callable[[], str], function: Callable[[], T | None], 
         time.sleep(min(0.01 + elapsed / 5, 0.5) if pause is None else pause)
 
 
-def retry(errors: Errors, function: Callable[..., T], *arguments: object, **keywords: object) -> T:
+def retry[T](errors: Errors, function: Callable[..., T], *arguments: object, **keywords: object) -> T:
     """Sends a request, and repeats it with backoff while it fails with one of `errors`."""
     return eventually(f"the end of {' or '.join(errors)}", lambda: [function(*arguments, **keywords)], retry_on=errors)[0]
