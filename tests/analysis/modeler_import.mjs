@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 
 const [tool, ...paths] = process.argv.slice(2);
 const require = createRequire(`${tool}/`);
-const BpmnModdle = require("bpmn-moddle");
+const { BpmnModdle } = require("bpmn-moddle");
 const zeebe = require("zeebe-bpmn-moddle/resources/zeebe.json");
 
 const results = [];

@@ -116,4 +116,4 @@ def check_plain_jest() -> None:
 
 def check_types() -> None:
     with project() as reader:
-        reader.run("npx tsc --noEmit --strict --skipLibCheck --module nodenext --target es2022 --types node types.mts")
+        reader.run("npx tsc --noEmit --strict --skipLibCheck --module nodenext --target esnext --types node types.mts")
