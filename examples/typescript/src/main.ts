@@ -2,7 +2,7 @@
 
 import { createCamundaClient } from "@camunda8/orchestration-cluster-api";
 
-import { deployModels, startWorkers } from "./workers.js";
+import { deployModels, startWorkers } from "./workers.ts";
 
 const client = createCamundaClient();
 await deployModels(client);

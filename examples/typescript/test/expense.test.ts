@@ -12,7 +12,7 @@ import {
 } from "@camunda8/orchestration-cluster-api";
 import { startBroker } from "tidemill";
 
-import { deployModels, startWorkers } from "../src/workers.js";
+import { deployModels, startWorkers } from "../src/workers.ts";
 
 const VALID_IBAN = "DE89370400440532013000";
 const HOUR_MS = 3_600_000;
