@@ -202,7 +202,7 @@ func TestRestTask(t *testing.T) {
 }
 """
 REST_TASK = f'cd {shlex.quote(str(ROOT))} && {shlex.quote(sys.executable)} -m tests.examples.rest_task "$@"'
-TYPE_CHECK = "--noEmit --allowJs --checkJs --strict --skipLibCheck --resolveJsonModule --module nodenext --target es2022 --types node"
+TYPE_CHECK = "--ignoreConfig --noEmit --allowJs --checkJs --strict --skipLibCheck --resolveJsonModule --module nodenext --target es2022 --types node"
 
 
 def package() -> int:
