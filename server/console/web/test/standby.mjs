@@ -1,15 +1,17 @@
 // The console shows what can be recovered, on a primary and on its standby.
 
-import { execFileSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 
 import { binary, folder, open, page, see, shoot, start, step } from "./tools.mjs";
 
 /** A broker reopens its ports when it is promoted. */
 const REOPENED_PORTS = /net::ERR_(CONNECTION_|EMPTY_RESPONSE)/;
 
-const tidemill = (...words) => execFileSync(binary, words, { stdio: "pipe" });
+// With FILES=1, this process forwards the requests of the command, so it must not block.
+const tidemill = (...words) => promisify(execFile)(binary, words);
 const timeOf = (name) => page().locator(".facts div", { hasText: name }).locator("time").waitFor();
 
 export async function standby() {
@@ -24,7 +26,7 @@ export async function standby() {
   });
 
   await step("the primary shows its last backup, its restorable time and its sinks", async () => {
-    tidemill("backup", "create", "--address", primary);
+    await tidemill("backup", "create", "--address", primary);
     await open(primary, {}, { place: "#/cluster" });
     await timeOf("Last backup");
     await timeOf("Restorable up to");
@@ -44,7 +46,7 @@ export async function standby() {
     await see("This broker can be promoted.");
     await timeOf("Recovery point");
     await shoot("standby");
-    tidemill("standby", "promote", "--force", "--brokers", url);
+    await tidemill("standby", "promote", "--force", "--brokers", url);
     await see("No processes deployed yet");
   }, REOPENED_PORTS);
 }

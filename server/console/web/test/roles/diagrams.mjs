@@ -16,6 +16,8 @@ const isReadable = (id) =>
     const [box, canvas] = [element, element.closest(".canvas")].map((it) => it.getBoundingClientRect());
     return element.getScreenCTM().a > 0.85 && box.left >= canvas.left && box.right <= canvas.right && box.top >= canvas.top && box.bottom <= canvas.bottom;
   });
+/** The zoom and the offset within the canvas, which itself moves when a line of the header wraps. */
+const view = () => page().locator(".canvas .viewport").getAttribute("transform");
 const readable = (id) => until(() => isReadable(id), `${id} to be readable`);
 
 async function checkLayout(id) {
@@ -55,10 +57,10 @@ export async function largeDiagrams() {
     }
     for (const [tool, type] of [["Zoom in", "b0"], ["Fit to view", "c0"]]) {
       await button(tool).click();
-      const before = await shape("a5").boundingBox();
+      const before = await view();
       await fail(type);
       await page().locator(`.has-incident[data-element-id=${type}]`).waitFor();
-      assert.deepEqual(await shape("a5").boundingBox(), before, tool);
+      assert.deepEqual(await view(), before, tool);
     }
     assert.equal(await isReadable("c0"), false);
   });
