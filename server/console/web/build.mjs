@@ -2,12 +2,11 @@
 
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join, relative, resolve } from "node:path";
 
 import { build } from "esbuild";
 
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 const dist = resolve(here, "../dist");
 
 /** Names hold a hash of the content, so that browsers keep files for good. */
@@ -32,8 +31,21 @@ const options = {
 const LIBRARIES = { forms: "form", diagrams: "diagram", layout: "layout", decisions: "decision" };
 /** The libraries of one group share code. The decision viewer is on its own, so that it adds nothing to other pages. */
 const GROUPS = [["forms", "diagrams", "layout"], ["decisions"]];
+/** form-js needs an older Preact than the console, and draws only the elements that its own version creates. */
+const preactOfForms = {
+  name: "preact-of-forms",
+  setup({ onResolve, resolve }) {
+    onResolve({ filter: /^preact$/ }, ({ path, kind, importer }) => {
+      if (importer !== join(here, "src/libraries/forms.ts")) return;
+      return resolve(path, { kind, resolveDir: join(here, "node_modules/@bpmn-io/form-js-viewer") });
+    });
+  },
+};
 const libraries = await Promise.all(
-  GROUPS.map((names) => build({ ...options, entryPoints: names.map((name) => ({ in: `src/libraries/${name}.ts`, out: LIBRARIES[name] })) })),
+  GROUPS.map((names) => {
+    const entryPoints = names.map((name) => ({ in: `src/libraries/${name}.ts`, out: LIBRARIES[name] }));
+    return build({ ...options, entryPoints, plugins: [preactOfForms] });
+  }),
 );
 const libraryFiles = libraries.flatMap(({ outputFiles }) => outputFiles);
 

@@ -5,12 +5,9 @@ import { test } from "node:test";
 
 import { build } from "esbuild";
 
-// Browsers have this function, but Node 20 does not.
-Map.groupBy ??= (items, keyOf) => [...items].reduce((map, item) => map.set(keyOf(item), [...(map.get(keyOf(item)) ?? []), item]), new Map());
-
 async function load(path) {
   const options = { entryPoints: [path], bundle: true, write: false, format: "esm", jsx: "automatic" };
-  const { outputFiles } = await build({ ...options, jsxImportSource: "preact", target: "node20" });
+  const { outputFiles } = await build({ ...options, jsxImportSource: "preact", target: "node26" });
   return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0].text).toString("base64")}`);
 }
 

@@ -152,7 +152,7 @@ export function adaptControls(library: typeof Library, form: Library.Form, searc
         : draw(original, props.field.searchable ? { onChange } : {});
       const handlers = type === "taglist" || (type === "select" && props.field.searchable) ? searchHandlers(library, form, searches, props) : {};
       const note = !computed.some(({ list, name }) => list === field.list && name === field.name) && storedNote(field, props, entry, place, () => optionsOf(library, form, props));
-      return library.cloneElement(drawn, handlers, drawn.props.children, note && library.h("p", { class: "warning stored-note" }, note)) as Drawn;
+      return library.cloneElement(drawn, handlers, drawn.props.children, note && library.h("p", { class: "warning stored-note" }, note));
     };
     controls.register(type, Object.assign(adapted, { config: { ...original.config, sanitizeValue: sanitizerOf(type, original.config.sanitizeValue) } }));
   }

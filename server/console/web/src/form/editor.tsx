@@ -1,7 +1,7 @@
 // The editor for tasks and start forms: a form, its draft, and its submission.
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { type Call, type Problem, problemOf } from "../api";
 import { type Owner, uploaded } from "./documents";
@@ -133,7 +133,7 @@ function LoadedEditor(props: Props & { library: typeof Library }) {
   const isMounted = useRef(true);
   const latestForm = useRef(form);
   latestForm.current = form;
-  useEffect(() => () => void (isMounted.current = false), []);
+  useLayoutEffect(() => () => void (isMounted.current = false), []);
 
   // Input in a hidden field returns with that field, so the values that it reads count as seen.
   const seenPaths = () => {

@@ -143,7 +143,7 @@ function recordInput(library: typeof Library, form: Library.Form, files: ReturnT
   form._update = (change: { fieldInstance: Instance; value: Json; entry?: Entry }) => {
     const { id, indexes, valuePath } = change.fieldInstance;
     const field = options.layout.byId.get(id);
-    const before = valueAt(form._getState().data as Json, valuePath);
+    const before = valueAt(form._getState().data, valuePath);
     if (field?.component.type === "expression" && blockedFields(options.layout, options.loaded.withheld, options.input).has(field)) {
       const value = forDisplay(locate(field, indexes, options.input, options.loaded.known).stored) ?? null;
       return isSame(before, value) ? undefined : update({ ...change, value });
@@ -199,7 +199,7 @@ function extendValidation(library: typeof Library, form: Library.Form, searches:
   // When a field appears, the library validates its initial value, which restored input may have replaced.
   const commands = form.get<{ updateFieldInstanceValidation(instance: Instance, value: Json): void }>("viewerCommands");
   const mark = commands.updateFieldInstanceValidation.bind(commands);
-  commands.updateFieldInstanceValidation = (instance) => mark(instance, valueAt(form._getState().data as Json, instance.valuePath));
+  commands.updateFieldInstanceValidation = (instance) => mark(instance, valueAt(form._getState().data, instance.valuePath));
 }
 
 /** A condition would take a withheld value for null, and could hide or lock a field that needs an answer. */
@@ -306,10 +306,10 @@ export async function openForm(library: typeof Library, container: HTMLElement, 
       queueMicrotask(() => container.querySelector<HTMLElement>(".fjs-has-errors :is(input, textarea)")?.focus());
       return { submission: submissionOf(visible, shown(), input, loaded), fault: Object.keys(errors).length > 0 ? text.editor.incomplete : undefined };
     },
-    markAnswers: (target) => markAnswers(visibleWith(form._getState().data as Json), target, loaded.known),
+    markAnswers: (target) => markAnswers(visibleWith(form._getState().data), target, loaded.known),
     lostAnswers() {
       checkLocks(library, form, options);
-      return lostAnswers(layout.fields, visibleWith(form._getState().data as Json), input, loaded.known);
+      return lostAnswers(layout.fields, visibleWith(form._getState().data), input, loaded.known);
     },
     // A submission that waits for `settle` continues first, so that leaving the page does not drop it.
     destroy: () => void settling.then(() => form.destroy()),

@@ -42,7 +42,7 @@ export function Changes({ changes, lost = [], nowLabel, onEdit }: { changes: Cha
             <dl>
               <Value name={words.before} value={before} />
               <Value name={nowLabel} value={now} />
-              {entry && <Value name={words.yours} value={described(entry.typed?.trim() ?? entry.value, answer!.field)} />}
+              {entry && <Value name={words.yours} value={described(entry.typed?.trim() ?? entry.value, answer.field)} />}
             </dl>
             {answer && !isLost && (
               <p class="actions">

@@ -12,7 +12,7 @@ export const isUnresolved = (input?: HTMLInputElement) => input?.form && !input.
 
 export function optionsOf(library: typeof Library, form: Library.Form, { field, fieldInstance }: Props): { value: Json; label: string }[] {
   const computed = () => library.runExpressionEvaluation(form.get("expressionLanguage"), field.valuesExpression ?? "", fieldInstance.expressionContextInfo) as Json;
-  const options = field.valuesKey ? valueAt(form._getState().initialData as Json, [field.valuesKey]) : (field.values ?? computed());
+  const options = field.valuesKey ? valueAt(form._getState().initialData, [field.valuesKey]) : (field.values ?? computed());
   return itemsOf(options).flatMap((option) => {
     const { value, label } = isObject(option) ? option : { value: option, label: undefined };
     return isSame(value, null) ? [] : [{ value, label: `${(label || value) as string}`.trim() }];

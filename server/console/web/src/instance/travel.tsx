@@ -1,6 +1,6 @@
 // A slider through the life of an instance, also by the keys ← → Home End.
 
-import { useEffect } from "preact/hooks";
+import { useLayoutEffect } from "preact/hooks";
 
 import { locale, text } from "../text";
 import { type Moment, placeOf } from "./moments";
@@ -43,7 +43,7 @@ export function Travel(props: {
   const last = all.length - 1;
   const place = at === undefined ? last : placeOf(all, at);
   const move = (to: number) => onMove(to >= last ? undefined : all[Math.max(to, 0)]?.at);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const pressed = (event: KeyboardEvent) => {
       const target = event.target as HTMLElement;
       const isMeant = !event.altKey && !event.ctrlKey && !event.metaKey && !document.querySelector("dialog[open]");

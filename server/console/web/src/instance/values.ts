@@ -22,7 +22,7 @@ export interface Changed {
   values: Value[];
 }
 
-const member = (record: LogRecord, name: string) => String(record.value[name] ?? "");
+const member = (record: LogRecord, name: string) => String((record.value[name] as string | number | undefined) ?? "");
 
 /** What the command was that led to a record. */
 function originOf(command: LogRecord | undefined, name: (id: string) => string): string {

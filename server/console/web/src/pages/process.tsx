@@ -99,7 +99,7 @@ function Version({ definition }: { definition: Definition }) {
           xml={xml.value}
           counts={counts.value?.items ?? []}
           warnings={findings}
-          heat={isHeat ? heatOf(items, view as View, id) : undefined}
+          heat={isHeat ? heatOf(items, view, id) : undefined}
           onChoose={(element) => {
             const isCounted = counts.value?.items.some((item) => item.elementId === element && item.active + item.incidents > 0);
             // A double click opens a collapsed subprocess, so its first click must not leave the page.

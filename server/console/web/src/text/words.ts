@@ -1,9 +1,9 @@
 // Numbers and dates as one language writes them.
 
 export interface Words {
-  number(value: number): string;
+  number: (value: number) => string;
   /** A number with its noun. */
-  count(value: number, one: string, many: string): string;
+  count: (value: number, one: string, many: string) => string;
 }
 
 /** `locale` has the region too, where the browser tells it: dates differ between countries with one language. */

@@ -20,8 +20,8 @@ const SUBJECT_LENGTH_MAX = 120;
 
 function subject({ value, rejectionReason, valueType }: LogRecord): string {
   if (rejectionReason) return rejectionReason;
-  const name = TELLING.map((name) => value[name]).find((member) => typeof member === "string" && member !== "");
-  const told = valueType === "VARIABLE" ? `${String(name)} = ${String(value.value)}` : String(name ?? "");
+  const name = TELLING.map((name) => value[name]).find((member): member is string => typeof member === "string" && member !== "");
+  const told = valueType === "VARIABLE" ? `${String(name)} = ${String(value.value)}` : (name ?? "");
   return told.length > SUBJECT_LENGTH_MAX ? `${told.slice(0, SUBJECT_LENGTH_MAX)} …` : told;
 }
 

@@ -120,8 +120,7 @@ export function TextField(props: { label: string; value: string; hint?: string; 
   return (
     <InputField
       label={props.label}
-      type={props.isPassword ? "password" : "text"}
-      autocomplete={props.isPassword ? "new-password" : "off"}
+      {...(props.isPassword ? { type: "password", autocomplete: "new-password" } : { type: "text", autocomplete: "off" })}
       value={props.value}
       placeholder={props.hint}
       onValue={props.onValue}

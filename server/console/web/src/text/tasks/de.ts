@@ -38,7 +38,7 @@ export const tasks = ({ number, count }: Words): ReturnType<typeof english> => (
       UPDATING: "Die Aufgabe wird gerade aktualisiert.",
       COMPLETING: "Die Aufgabe wird gerade abgeschlossen.",
       CANCELING: "Die Aufgabe wird gerade abgebrochen.",
-    } as Record<string, string | undefined>,
+    },
     waitsForListeners: "Sie kann erst geändert werden, wenn ihre Listener fertig sind.",
     doneBy: (name: string) => (name ? `Abgeschlossen von ${name}` : "Abgeschlossen"),
     priority: (value: number) => `Priorität ${value}`,

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-KDVKJZWN.js";import"./part-chunk-BY5Y5VPM.js";import"./part-chunk-KFFZTU6A.js";import"./part-chunk-TXL7KRT3.js";import"./part-chunk-G2JNQRUW.js";import"./part-chunk-IRJEU2L7.js";import"./part-chunk-ZJSF7MRY.js";export{b as Decisions,a as Evaluations};

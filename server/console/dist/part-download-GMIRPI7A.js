@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./part-chunk-FWNBHBYW.js";import"./part-chunk-IRJEU2L7.js";import"./part-chunk-ZJSF7MRY.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

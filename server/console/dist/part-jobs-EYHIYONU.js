@@ -1,1 +1,0 @@
-import{b as a,c as b}from"./part-chunk-75EQBZIM.js";import"./part-chunk-ONRO2SVX.js";import"./part-chunk-4KVRQPLD.js";import"./part-chunk-TXL7KRT3.js";import"./part-chunk-G2JNQRUW.js";import"./part-chunk-I5MZNAF6.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-IRJEU2L7.js";import"./part-chunk-ZJSF7MRY.js";export{a as JobRows,b as Jobs};

@@ -1,1 +1,0 @@
-import{a}from"./part-chunk-TNYIZ2BT.js";import"./part-chunk-FEPELTCT.js";import"./part-chunk-MJB54PRB.js";import"./part-chunk-KOC4QPR3.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-4KVRQPLD.js";import"./part-chunk-G2JNQRUW.js";import"./part-chunk-IRJEU2L7.js";import"./part-chunk-ZJSF7MRY.js";export{a as StartEditor};
