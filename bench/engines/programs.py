@@ -14,7 +14,8 @@ FOLDER = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "targ
 CONDA = ["micromamba", "mamba", "conda"]
 # Debian keeps it out of PATH, in a folder for each version.
 DEBIAN_POSTGRES = "usr/lib/postgresql/*/bin/postgres"
-TEMPORAL_VERSION = "v1.32.0"
+# `go install` refuses 1.33.0, because its go.mod has replace directives.
+TEMPORAL_VERSION = "v1.32.4"
 
 Which = Callable[[str], str | None]
 
@@ -35,11 +36,11 @@ class Program(NamedTuple):
 PROGRAMS = {
     program.name: program
     for program in [
-        Program("load", "go", ".", "install Go 1.26 or newer", is_ours=True),
+        Program("load", "go", ".", "install Go 1.27 or newer", is_ours=True),
         Program("etcd", "go", "go.etcd.io/etcd/server/v3", "install Go, or etcd (Debian: etcd-server)"),
         Program("nats-server", "go", "github.com/nats-io/nats-server/v2", "install Go, or nats-server"),
-        Program("java", "conda", "openjdk>=17", "install Java 17 or newer"),
-        Program("classes", "mvn", "pom.xml", "install Maven", is_ours=True),
+        Program("java", "conda", "openjdk>=25", "install Java 25 or newer"),
+        Program("classes", "mvn", "pom.xml", "install Maven 3.10 or newer", is_ours=True),
         Program("postgres", "conda", "postgresql", "install PostgreSQL (Debian: postgresql)"),
         Program("temporal-server", "go", f"go.temporal.io/server/cmd/server@{TEMPORAL_VERSION}", "install Go"),
         Program("temporal-sql-tool", "go", f"go.temporal.io/server/cmd/tools/sql@{TEMPORAL_VERSION}", "install Go"),

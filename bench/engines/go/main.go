@@ -60,7 +60,7 @@ func run(arguments []string) error {
 		}
 		connect = runInTemporal(samples)
 	}
-	for _, text := range strings.Split(*amounts, ",") {
+	for text := range strings.SplitSeq(*amounts, ",") {
 		amount, err := strconv.Atoi(text)
 		if err == nil && *mode == "backlog" {
 			return createBacklog(*addresses, amount)

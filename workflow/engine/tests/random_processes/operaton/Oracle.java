@@ -1,9 +1,3 @@
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import java.io.BufferedReader;
-import java.io.IOException;
-import java.io.InputStreamReader;
-import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
@@ -21,6 +15,8 @@ import org.operaton.bpm.engine.impl.pvm.process.ActivityImpl;
 import org.operaton.bpm.engine.impl.pvm.process.ScopeImpl;
 import org.operaton.bpm.engine.impl.pvm.process.TransitionImpl;
 import org.operaton.bpm.engine.impl.util.xml.Element;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectMapper;
 
 /**
  * Runs one process instance at a time on Operaton, with an in-memory database. Requests and responses are lines of JSON:
@@ -46,7 +42,7 @@ final class Oracle {
     private final StandaloneProcessEngineConfiguration config = new StandaloneProcessEngineConfiguration();
     private final ProcessEngine engine;
 
-    private Oracle() throws SQLException {
+    Oracle() throws SQLException {
         config.setJdbcDriver("org.h2.Driver").setJdbcUrl(DATABASE).setJdbcUsername("sa").setJdbcPassword("");
         config.setDatabaseSchemaUpdate("true");
         config.setHistory("none");
@@ -71,12 +67,10 @@ final class Oracle {
         engine = config.buildProcessEngine();
     }
 
-    public static void main(String[] arguments) throws IOException, SQLException {
-        Oracle oracle = new Oracle();
+    void main() throws SQLException {
         ObjectMapper json = new ObjectMapper();
-        BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        for (String line = input.readLine(); line != null; line = input.readLine()) {
-            System.out.println(json.writeValueAsString(oracle.respond(json.readTree(line))));
+        for (String line = IO.readln(); line != null; line = IO.readln()) {
+            IO.println(json.writeValueAsString(respond(json.readTree(line))));
         }
     }
 
@@ -126,17 +120,17 @@ final class Oracle {
             clear();
             var deployment = engine.getRepositoryService().createDeployment();
             for (int at = 0; at < request.get("files").size(); at++) {
-                deployment.addString(at + ".bpmn", request.get("files").get(at).asText());
+                deployment.addString(at + ".bpmn", request.get("files").get(at).asString());
             }
             deployment.deploy();
-            engine.getRuntimeService().startProcessInstanceByKey(request.get("start").asText(), variables);
+            engine.getRuntimeService().startProcessInstanceByKey(request.get("start").asString(), variables);
             return;
         }
-        String job = request.get(request.has("throw") ? "throw" : "complete").asText();
+        String job = request.get(request.has("throw") ? "throw" : "complete").asString();
         var jobs = engine.getExternalTaskService();
         jobs.lock(job, WORKER, LOCK_MS);
         if (request.has("throw")) {
-            jobs.handleBpmnError(job, WORKER, request.get("code").asText());
+            jobs.handleBpmnError(job, WORKER, request.get("code").asString());
         } else {
             jobs.complete(job, WORKER, variables);
         }

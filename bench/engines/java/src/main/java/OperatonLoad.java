@@ -1,6 +1,5 @@
 import com.zaxxer.hikari.HikariConfig;
 import com.zaxxer.hikari.HikariDataSource;
-import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
@@ -170,7 +169,7 @@ final class OperatonLoad implements Measurement.Load {
             } else {
                 newTasks.release();
             }
-        } catch (IOException | RuntimeException error) {
+        } catch (RuntimeException error) {
             end.completeExceptionally(error);
         }
     }

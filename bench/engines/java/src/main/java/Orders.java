@@ -1,6 +1,3 @@
-import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -10,16 +7,16 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.ToLongFunction;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectMapper;
 
 /** The data and the tasks of the order workload, equivalent to tools/load/src/order. */
 final class Orders {
     /** {@code receipt} is the expected result, after the ID of the instance. */
     record Order(Map<String, Object> variables, String receipt) {}
 
-    @JsonIgnoreProperties(ignoreUnknown = true)
     record Item(String warehouse, long quantity, long cents, long grams) {}
 
-    @JsonIgnoreProperties(ignoreUnknown = true)
     record Customer(String tier, long risk) {}
 
     private static final ObjectMapper JSON = new ObjectMapper();
@@ -32,19 +29,19 @@ final class Orders {
         List<Order> orders = new ArrayList<>();
         for (String line : Files.readAllLines(file)) {
             JsonNode order = JSON.readTree(line);
-            JsonNode given = JSON.readTree(order.get("variables").asText());
+            JsonNode given = JSON.readTree(order.get("variables").asString());
             Map<String, Object> variables = new HashMap<>();
             for (String name : DOCUMENTS) {
                 variables.put(name, JSON.writeValueAsBytes(given.get(name)));
             }
             variables.put("warehouses", JSON.treeToValue(given.get("warehouses"), ArrayList.class));
-            orders.add(new Order(variables, order.get("receipt").asText()));
+            orders.add(new Order(variables, order.get("receipt").asString()));
         }
         return orders;
     }
 
     /** Returns the variables that complete a task. */
-    static Map<String, Object> perform(String task, Map<String, Object> in) throws IOException {
+    static Map<String, Object> perform(String task, Map<String, Object> in) {
         return switch (task) {
             case "validate" -> Map.of("total", sumOfItems(in, Item::cents), "tier", customer(in).tier());
             case "screen" -> Map.of("risk", customer(in).risk());
@@ -61,11 +58,11 @@ final class Orders {
         };
     }
 
-    private static Customer customer(Map<String, Object> in) throws IOException {
+    private static Customer customer(Map<String, Object> in) {
         return JSON.readValue((byte[]) in.get("customer"), Customer.class);
     }
 
-    private static long sumOfItems(Map<String, Object> in, ToLongFunction<Item> perUnit) throws IOException {
+    private static long sumOfItems(Map<String, Object> in, ToLongFunction<Item> perUnit) {
         Item[] items = JSON.readValue((byte[]) in.get("items"), Item[].class);
         return Arrays.stream(items).mapToLong(item -> item.quantity() * perUnit.applyAsLong(item)).sum();
     }

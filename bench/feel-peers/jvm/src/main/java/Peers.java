@@ -46,12 +46,12 @@ public final class Peers {
     DmnEngine dmn = new DmnEngine.Builder().build();
     ParsedDmn model;
     try (var file = new FileInputStream(arguments[1])) {
-      model = dmn.parse(file).right().get();
+      model = dmn.parse(file).toOption().get();
     }
     Map<String, Object> inputs =
         new HashMap<>(Map.of("amount", 777, "kind", "k7", "days", 3, "vip", true, "code", "c999"));
     var answer = dmn.eval(model, "d", inputs);
-    if (!answer.isRight() || !String.valueOf(answer.right().get()).contains("999")) {
+    if (!answer.isRight() || !String.valueOf(answer.toOption().get()).contains("999")) {
       throw new IllegalStateException("dmn-engine answers otherwise: " + answer);
     }
     double tableNs = measure(300, 30, () -> dmn.eval(model, "d", inputs));
