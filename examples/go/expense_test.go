@@ -3,7 +3,6 @@ package main
 // These tests run the process on their own broker, with the real workers.
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -26,7 +25,7 @@ func setUp(t *testing.T) {
 	client, err = zbc.NewClient(&zbc.ClientConfig{GatewayAddress: broker.GRPCAddress, UsePlaintextConnection: true})
 	check(t, err)
 	t.Cleanup(func() { check(t, client.Close()) })
-	check(t, deployModels(context.Background(), client))
+	check(t, deployModels(t.Context(), client))
 	t.Cleanup(startWorkers(client))
 }
 
@@ -35,7 +34,7 @@ func submit(t *testing.T, category string, amount float64, iban string) int64 {
 	command, err := client.NewCreateInstanceCommand().BPMNProcessId("expense").LatestVersion().
 		VariablesFromMap(variables{"employee": "E-1042", "category": category, "amount": amount, "iban": iban})
 	check(t, err)
-	instance, err := command.Send(context.Background())
+	instance, err := command.Send(t.Context())
 	check(t, err)
 	return instance.ProcessInstanceKey
 }
@@ -83,7 +82,7 @@ func TestManagersAreRemindedAfterTwoDays(t *testing.T) {
 
 func TestInvalidIBANRaisesAnIncidentThatCanBeResolved(t *testing.T) {
 	setUp(t)
-	ctx := context.Background()
+	ctx := t.Context()
 	key := submit(t, "meals", 35, "DE89")
 	incident := waitFor(t, "incidents", key, object{})
 	if want := "Invalid IBAN: DE89"; incident.ErrorMessage != want {

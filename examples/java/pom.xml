@@ -3,6 +3,7 @@
     xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 https://maven.apache.org/xsd/maven-4.0.0.xsd">
   <modelVersion>4.0.0</modelVersion>
 
+  <!-- Camunda's starter 8.8 needs Spring Boot 3. -->
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
@@ -16,8 +17,12 @@
   <description>Job workers for the expense reimbursement process</description>
 
   <properties>
-    <java.version>17</java.version>
+    <java.version>25</java.version>
+    <!-- The latest release whose Spring modules the test machines can download. -->
     <camunda.version>8.8.14</camunda.version>
+    <!-- Netty, which the client uses, calls sun.misc.Unsafe. Without this option, Java prints a warning. -->
+    <argLine>--sun-misc-unsafe-memory-access=allow</argLine>
+    <spring-boot.run.jvmArguments>${argLine}</spring-boot.run.jvmArguments>
   </properties>
 
   <dependencies>
@@ -34,6 +39,10 @@
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-test</artifactId>
       <scope>test</scope>
+      <!-- The tests use no mocks, and Java warns about Mockito's agent. -->
+      <exclusions>
+        <exclusion><groupId>org.mockito</groupId><artifactId>*</artifactId></exclusion>
+      </exclusions>
     </dependency>
     <dependency>
       <groupId>io.camunda</groupId>
@@ -61,6 +70,19 @@
       </resource>
     </resources>
     <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <configuration>

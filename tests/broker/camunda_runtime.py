@@ -6,6 +6,7 @@ Needs `./test install/connector-runtime`. The connectors are in tests/clients/co
 """
 
 import re
+import shutil
 import subprocess
 import sys
 
@@ -34,7 +35,7 @@ def start_runtime():
     }
     expect(own.keys() <= settings.keys(), f"the page has the settings {settings}")
     secrets = {"CAMUNDA_CONNECTOR_SECRETPROVIDER_ENVIRONMENT_PREFIX": "SECRET_", "SECRET_IN_RUNTIME": "of the runtime"}
-    java = [RUNTIME / "jdk/bin/java", "-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
+    java = [shutil.which("java"), "-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
     program = ["-cp", f"{RUNTIME}/classes:{RUNTIME}/lib/*", "tidemill.tests.Connectors", "--server.address=127.0.0.1"]
     with log.open("wb") as output:
         return subprocess.Popen([*java, *program], env=settings | own | secrets, stdout=output, stderr=output)

@@ -44,7 +44,7 @@ def generate(rng, kind):
 
 
 def in_zeebe(kind, texts):
-    command = [TOOL / "jdk/bin/java", "-Duser.timezone=UTC", "-cp", f"{TOOL}/classes:{TOOL}/lib/*", "Timers", kind, str(NOW_MS)]
+    command = ["java", "-Duser.timezone=UTC", "-cp", f"{TOOL}/classes:{TOOL}/lib/*", "Timers", kind, str(NOW_MS)]
     done = subprocess.run(command, input="".join(text + "\n" for text in texts), capture_output=True, text=True, check=True)
     # Both fire once if the count is below -1. Tidemill records such a count as 0.
     return [re.sub(r" -(?!1$)\d+$", " 0", line) for line in done.stdout.splitlines()]

@@ -12,9 +12,8 @@ from pathlib import Path
 
 from tests.examples import api, dependencies
 from tests.examples.reader import Reader, section
-from tests.harness import ROOT, Skipped, basic, contains, expect, same
+from tests.harness import ROOT, basic, contains, expect, same
 from tests.runner.install import TOOLS
-from tests.runner.installers import system_jdks
 
 PROJECTS = Path(__file__).with_name("zeebe")
 GUIDE, MANUAL = ROOT / "docs" / "from-camunda.md", ROOT / "docs" / "use" / "zeebe-process-test.md"
@@ -83,14 +82,6 @@ def complete_as_clerk() -> None:
     same(job["variables"], {"days": 10, "approved": True})
 
 
-def java_21() -> Path:
-    for home in system_jdks():
-        found = re.search(r'JAVA_VERSION="(\d+)', (home / "release").read_text())
-        if found and int(found[1]) >= 21:
-            return home
-    raise Skipped("Camunda's Spring test library 8.6 needs Java 21")
-
-
 def check_library(name: str, version: str) -> None:
     manual = MANUAL.read_text()
     artifact = "tidemill-zeebe-spring-test" if name == "spring" else "tidemill-zeebe-process-test"
@@ -98,10 +89,9 @@ def check_library(name: str, version: str) -> None:
     for source in (PROJECTS / name).rglob("*.java"):
         for example in re.findall(r"(?s)// begin\n(.*?) *// end\n", source.read_text()):
             contains(manual, textwrap.dedent(example))
-    java = {"JAVA_HOME": str(java_21())} if (name, version) == ("spring", "8.6") else {}
     release = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
     with project(name) as reader:
-        reader.environment |= OTHER_BROKER | java
+        reader.environment |= OTHER_BROKER
         reader.follow(split_manual()[0])
         output = reader.run(f"mvn test -Dzeebe={version} -Dtidemill.version={release}")
         expect(f"Tests run: {TEST_COUNTS[name]}, Failures: 0, Errors: 0, Skipped: 0\n" in output, "the tests did not all run")

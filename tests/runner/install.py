@@ -54,8 +54,8 @@ def node(directory: Path) -> Tool:
     return Tool(installers.node_packages, directory / "package.json", directory / "package-lock.json", needs=NODE)
 
 
-def java(source: Path, version: str, pom: Path, selection: str) -> Tool:
-    return Tool(installers.java_program, source, version, pom, selection, needs=JAVA, runtime=str(installers.system_jdks()))
+def java(source: Path, pom: Path, selection: str) -> Tool:
+    return Tool(installers.java_program, source, pom, selection, needs=[*JAVA, "javac"])
 
 
 CACHED = {
@@ -64,8 +64,9 @@ CACHED = {
     **{f"client-{name}": node(CLIENTS / name) for name in ("node", "rest_node")},
     **{name: node(LOCKS / name) for name in ("azurite", "mcp-clients", "modeler-schema", "node-runners", "octokit", "oidc-provider")},
     **{f"client-{name}": Tool(installers.java_client, CLIENTS / name / "pom.xml", needs=JAVA) for name in ("java", "rest_java")},
-    "client-go": Tool(installers.go_client, CLIENTS / "go/go.sum", "github.com/camunda/zeebe/clients/go/v8/cmd/zbctl@v8.3.0", needs=["go"]),
+    "client-go": Tool(installers.go_client, CLIENTS / "go/go.sum", "github.com/camunda/zeebe/clients/go/v8/cmd/zbctl@v8.5.25", needs=["go"]),
     "keycloak": Tool(installers.keycloak, CLIENTS / "provider/pom.xml", *sorted(CLIENTS.glob("provider/*.json")), needs=[*JAVA, "unzip"]),
+    # These versions, and that of OpenSearch, are the latest builds on conda-forge.
     "cargo-deny": Tool(installers.cargo_deny, "0.19.0"),
     "helm": Tool(installers.helm, "4.2.0"),
     "etcd": Tool(installers.conda_package, "etcd=3.4.16"),
@@ -81,13 +82,11 @@ CACHED = {
         needs=JAVA,
     ),
     "operaton": java(
-        ROOT / "workflow/engine/tests/random_processes/operaton/Oracle.java", "17", BENCHMARK_POM,
+        ROOT / "workflow/engine/tests/random_processes/operaton/Oracle.java", BENCHMARK_POM,
         "-DexcludeGroupIds=org.apache.kafka,org.apache.logging,org.rocksdb,org.junit",
     ),
-    "zeebe-timers": java(LOCKS / "zeebe-timers/Timers.java", "17", LOCKS / "zeebe-timers/pom.xml", "-DincludeScope=runtime"),
-    "connector-runtime": java(
-        CLIENTS / "connector_runtime/Connectors.java", "21", CLIENTS / "connector_runtime/pom.xml", "-DincludeScope=runtime"
-    ),
+    "zeebe-timers": java(LOCKS / "zeebe-timers/Timers.java", LOCKS / "zeebe-timers/pom.xml", "-DincludeScope=runtime"),
+    "connector-runtime": java(CLIENTS / "connector_runtime/Connectors.java", CLIENTS / "connector_runtime/pom.xml", "-DincludeScope=runtime"),
     "example-python": Tool(
         installers.python_example, EXAMPLES / "python/requirements.txt", CLIENTS / "rest_python/requirements.txt", runtime=INTERPRETER
     ),
@@ -100,7 +99,7 @@ CACHED = {
         zeebe_libraries.install, ROOT / "packaging/fixtures/java/variants.json",
         *(ROOT / "tests/examples/zeebe" / name / "pom.xml" for name in ("leave", "plain", "spring")), needs=JAVA,
     ),
-    "example-go": Tool(installers.go_example, EXAMPLES / "go/go.sum", needs=["go"]),
+    "example-go": Tool(installers.go_example, EXAMPLES / "go/go.sum", "github.com/camunda/zeebe/clients/go/v8/pkg/zbc@v8.5.25", needs=["go"]),
     **{f"release-{name}": Tool(installers.release, commit, needs=[GIT_HISTORY]) for name, commit in RELEASES.items()},
 }
 

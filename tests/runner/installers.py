@@ -27,7 +27,7 @@ REGISTRIES = {
     **dict.fromkeys(("micromamba", "mamba", "conda"), ("conda-forge", "channel_alias in ~/.condarc")),
 }
 MAVEN = ("mvn", "--batch-mode", "--quiet")
-COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 NPM_OPTIONS = ("--ignore-scripts", "--no-audit", "--no-fund")
 # These options save CPU time in short runs.
 JAVA_OPTIONS = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData"
@@ -117,25 +117,10 @@ def java_libraries(prefix: Path, pom: Path, *selection: str) -> None:
     download(*MAVEN, "-f", pom, COPY_DEPENDENCIES, *selection, f"-DoutputDirectory={prefix}")
 
 
-def system_jdks() -> list[Path]:
-    on_path = [Path(javac).resolve().parents[1]] if (javac := shutil.which("javac")) else []
-    homes = [*on_path, *sorted(Path("/usr/lib/jvm").glob("*"))]
-    return [home for home in homes if (home / "bin/javac").exists() and (home / "release").exists()]
-
-
-def java_program(prefix: Path, source: Path, version: str, pom: Path, selection: str) -> None:
-    """Compiles a file into `classes`, with the libraries in `lib`. `jdk` links to a JDK of this version or a later one."""
+def java_program(prefix: Path, source: Path, pom: Path, selection: str) -> None:
+    """Compiles a file into `classes`, with the libraries in `lib`."""
     java_libraries(prefix / "lib", pom, selection)
-    for home in system_jdks():
-        found = re.search(r'JAVA_VERSION="(\d+)', (home / "release").read_text())
-        if found and int(found[1]) >= int(version):
-            break
-    else:
-        conda_package(prefix / "openjdk", f"openjdk={version}")
-        home = prefix / "openjdk/lib/jvm"
-    (prefix / "jdk").symlink_to(home)
-    options = ["--release", version, "-proc:none", "-cp", f"{prefix}/lib/*", "-d", f"{prefix}/classes"]
-    subprocess.run([home / "bin/javac", *options, source], check=True)
+    subprocess.run(["javac", "--release", "25", "-cp", f"{prefix}/lib/*", "-d", prefix / "classes", source], check=True)
 
 
 def java_client(prefix: Path, pom: Path) -> None:
@@ -203,9 +188,14 @@ def java_example(prefix: Path, pom: Path, fixture_pom: Path) -> None:
         download(*maven, "compiler:compile", cwd=fixture)
 
 
-def go_example(prefix: Path, lock: Path) -> None:
+def go_example(prefix: Path, lock: Path, client: str) -> None:
+    settings = {"GOMODCACHE": str(prefix / "modules"), "GOFLAGS": GO_FLAGS}
     for arguments in (["mod", "download"], ["test", "-c", "-o", os.devnull]):
-        download("go", *arguments, cwd=lock.parent, GOMODCACHE=str(prefix / "modules"), GOFLAGS=GO_FLAGS)
+        download("go", *arguments, cwd=lock.parent, **settings)
+    # A new module gets the versions that the client requires, which are older than those of the example.
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "go.mod").write_text("module empty\n")
+        download("go", "get", client, cwd=Path(directory), **settings)
 
 
 def check_out(commit: str, directory: Path) -> None:

@@ -7,6 +7,7 @@
   <packaging>pom</packaging>
   <description>Camunda's connector runtime (Apache-2.0) without any of its connectors, for tests/broker/camunda_runtime.py</description>
   <properties>
+    <!-- The latest release that the test machines can download. -->
     <connectors.version>8.8.7</connectors.version>
   </properties>
   <dependencyManagement>

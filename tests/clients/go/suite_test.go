@@ -57,7 +57,7 @@ func config() *zbc.ClientConfig {
 }
 
 // The manual tells clients to retry after backpressure. This client leaves that to its application.
-func retryBackpressure(ctx context.Context, method string, request, response interface{}, connection *grpc.ClientConn,
+func retryBackpressure(ctx context.Context, method string, request, response any, connection *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	for {
 		err := invoke(ctx, method, request, response, connection, options...)

@@ -10,12 +10,13 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <configuration>
           <artifactItems>
             <artifactItem>
               <groupId>org.keycloak</groupId>
               <artifactId>keycloak-quarkus-dist</artifactId>
+              <!-- The latest release whose archive the test machines can download. -->
               <version>26.7.3</version>
               <type>zip</type>
             </artifactItem>

@@ -10,7 +10,7 @@
     <dependency>
       <groupId>io.camunda</groupId>
       <artifactId>zeebe-bpmn-model</artifactId>
-      <version>8.8.0</version>
+      <version>8.10.7</version>
     </dependency>
   </dependencies>
 </project>

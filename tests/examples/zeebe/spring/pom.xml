@@ -2,6 +2,7 @@
 <!-- tests/examples/moving.py sets the properties `zeebe` and `tidemill.version`. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
+  <!-- The Spring Boot of applications for Camunda 8.6 and 8.7. -->
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
