@@ -6,7 +6,8 @@ import shutil
 
 from .facts import Release, run
 
-NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0"
+# The test machines cannot download a dependency of 2.49.2.
+NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1"
 # What Go calls a processor; nfpm translates it for each kind of package.
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
