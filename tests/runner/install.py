@@ -12,7 +12,7 @@ from .step import GIT_HISTORY, ROOT, TARGET
 
 TOOLS = TARGET / "tools"
 # The commits of all releases, oldest first.
-RELEASES = {"0.1": "0f8f9bc", "0.2": "c77c8da", "0.3": "1361f0b", "0.4": "3821f2a"}
+RELEASES = {"0.1": "0f8f9bc", "0.2": "c77c8da", "0.3": "1361f0b", "0.4": "3821f2a", "0.5": "af3db85"}
 LINTERS = TOOLS / "linters"
 CLIENTS, LOCKS, EXAMPLES = ROOT / "tests/clients", ROOT / "tests/tools", ROOT / "examples"
 BENCHMARK_POM = ROOT / "bench/engines/java/pom.xml"

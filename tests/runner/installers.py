@@ -201,6 +201,8 @@ def go_example(prefix: Path, lock: Path, client: str) -> None:
 def check_out(commit: str, directory: Path) -> None:
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
     subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    # Releases up to 0.5 pin an older compiler.
+    (directory / "rust-toolchain.toml").unlink(missing_ok=True)
 
 
 def release(prefix: Path, commit: str) -> None:

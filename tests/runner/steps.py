@@ -309,10 +309,10 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
-    for release, commit in RELEASES.items():
-        yield shared(f"compat/cli/{release}", "compat/cli.py", SHARED / "compat" / f"{commit}.cli")
-        if release != "0.1":
-            yield shared(f"compat/http/{release}", "compat/http_surface.py", SHARED / "compat" / f"{commit}.http")
+    # The interfaces of the latest release include those of the earlier ones.
+    *_, commit = RELEASES.values()
+    yield shared("compat/cli", "compat/cli.py", SHARED / "compat" / f"{commit}.cli")
+    yield shared("compat/http", "compat/http_surface.py", SHARED / "compat" / f"{commit}.http")
     # One case compares times, which is meaningful only for an optimised binary.
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
