@@ -91,7 +91,7 @@ impl Operaton {
         let home = PathBuf::from(
             std::env::var_os("OPERATON").expect("./test operaton installs Operaton and sets OPERATON"),
         );
-        let mut process = Command::new(home.join("jdk/bin/java"))
+        let mut process = Command::new("java")
             .args([
                 "-XX:+UseSerialGC",
                 "-XX:TieredStopAtLevel=1",
