@@ -145,7 +145,7 @@ def unsupported_keys():
     require("openssl")
     with tempfile.TemporaryDirectory(prefix="tidemill-keys-") as directory:
         pem, key = f"{directory}/certificate.pem", f"{directory}/private.key"
-        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-521 -nodes -subj /CN=a".split()
+        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:secp256k1 -nodes -subj /CN=a".split()
         subprocess.run([*command, "-keyout", key, "-out", pem], check=True, capture_output=True)
         broker = Broker()
         start = [*broker.command()[1:], "--rest-addr", broker.rest]

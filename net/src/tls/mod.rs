@@ -171,7 +171,7 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError>
     match aws_lc_rs::default_provider().key_provider.load_private_key(key.clone_key()) {
         Ok(_) => Ok(key),
         Err(_) => Err(invalid(
-            "unsupported private key: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits"
+            "unsupported private key: use ECDSA with P-256, P-384 or P-521, Ed25519, or RSA with 2048 to 8192 bits"
                 .into(),
         )),
     }
