@@ -17,7 +17,9 @@ const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, mil
 
 class Session {
   constructor() {
-    this.client = new ZBClient(GATEWAY, { retry: false, loglevel: 'NONE', longPoll: 2000, ...login })
+    // With TLS, this client sends the host as the server name, for which Node.js refuses an IP address.
+    const address = ca ? GATEWAY.replace('127.0.0.1', 'localhost') : GATEWAY
+    this.client = new ZBClient(address, { retry: false, loglevel: 'NONE', longPoll: 2000, ...login })
     this.type = `node-${randomUUID()}`
     this.workers = []
   }
