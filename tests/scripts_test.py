@@ -145,7 +145,7 @@ def without_shared():
         clone.write(installer, (ROOT / installer).read_text().replace("    main(sys.argv[1])", "    pass"))
         listing = "from tests.runner.steps import *; print(*(it.name for it in all_steps() if it.tier in (QUICK, ALL) and str(SHARED) in repr(it)))"
         names = clone.run(sys.executable, "-c", listing).split()
-        expect({"findings/console", "compat/data"} < set(names), names)
+        expect({"compat/cli", "compat/data"} < set(names), names)
         contains(clone.run("./test", *names, CI="true"), f"0 passed, 0 failed, {len(names)} skipped")
 
 

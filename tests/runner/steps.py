@@ -22,20 +22,30 @@ BUILD_SECONDS_MAX = 7200
 CONSOLE = "server/console/web"
 # Built by itself, because it enables more features of libraries that the broker uses.
 FUSE_FILESYSTEM = ["-p", "tidemill-forgetful", "--features", "mount"]
-# Filters for the crates' tests with many seeds or much data. They belong to the tier `all`, and the others to `./test`.
+# Filters for the crates' tests with many seeds or much data. `./test` runs the others.
 LONG_CRATE_TESTS = {
     "engine": ["equivalence::", "job_policies::random", "growth::messages", "expensive_expressions::", "large_models::", "memory_limits::"],
     "partition": ["pacing::a_stalled_sink", "checkpoints::", "disk_use::"],
     "history": ["scale::", "recent::", "searches::three", "tasks::random"],
     "analysis": ["the_engine_gets_stuck", "replay::tests"],
 }
-# These steps use the development build, but belong to the release tier, to keep CI short.
+# These steps use the development build, but belong to the release tier, to keep CI short and reliable.
 RELEASE_ONLY = (
+    # They have deadlines or rates that a busy machine can miss.
+    "findings", "memory", "features/deployments", "fairness", "cores",
+    "cluster/remote-results", "cluster/slow-links", "cluster/service-limits",
+    # They keep brokers under load or wait for faults for minutes. The simulator and shorter suites cover these areas in `all`.
+    "kills", "sinks/faults", "history/durability",
+    "cluster/quick", "cluster/growth", "cluster/failover", "cluster/surroundings", "cluster/metadata",
+    # They read a large corpus or build many projects.
+    "analysis/convert-public", "analysis/zeebe", "examples/moving", "examples/node-runners",
     # They drive a large program of another project.
     "logins", "sinks/kafka", "sinks/opensearch", "sinks/postgres-network", "features/camunda_runtime", "operaton", "browser",
     # They repeat a step of `all` with more seeds, another scenario or another backend.
     "seeds", "simulator/clusters", "simulator/losses", "simulator/crash-in-checkpoints",
-    "bad-input/portable", "start-stop/portable", "history/oracle-crash-points",
+    "simulator/full", "simulator/job-policies", "crates/analysis/long", "crates/history/long",
+    "bad-input/portable", "start-stop/portable", "crash/portable", "crash/power-loss-unflushed",
+    "history/oracle-crash-points", "history/oracle-power-loss", "history/oracle-tiny", "history/analytics-tiny",
     # They need a build of their own.
     "loom", "lint/clippy-release",
 )
@@ -150,6 +160,7 @@ def history_oracle(name: str, *arguments: str) -> Step:
 def broker_suites() -> Iterator[Step]:
     yield suite("kills", "broker.kills", "--kills", "20", cores=0.8)
     yield suite("cluster/quick", "cluster.run", "--seconds", "5", "quick", cores=1)
+    yield suite("cluster/kill", "cluster.run", "--seconds", "5", "kill", cores=1)
     yield suite("backups", "broker.backups", after=["install/moto"])
     yield suite("backup-topics/quick", "broker.backup_topics", "a deleted", cores=0.3)
     yield slow(suite("backup-topics/long", "broker.backup_topics", "grows", "standby cluster"))
@@ -271,10 +282,10 @@ def through_follower() -> Iterator[Step]:
     """Repeats suites through a broker that leads no partition, in a cluster of three."""
     steps = {step.name.removeprefix("features/"): step for step in broker_suites()}
     tiers = {
-        ALL: ("clerks", "submissions", "access", "documents", "search_filters"),
+        ALL: ("clerks", "access"),
         RELEASE: ("browser", "task_lists", "task_listeners", "directory", "standard_tokens", "isolation", "history/auto", "batches",
                   "selection", "ad_hoc", "called_instances", "conditional_events", "context", "jobs", "tenant_jobs", "job_policies",
-                  "idempotency", "plans", "stuck", "suspension", "mcp", "task_permissions"),
+                  "idempotency", "plans", "stuck", "suspension", "mcp", "task_permissions", "submissions", "documents", "search_filters"),
     }
     for tier, names in tiers.items():
         for name in names:
@@ -317,7 +328,7 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
-    yield replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), tier=RELEASE, is_exclusive=True)
+    yield replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), is_exclusive=True)
     yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield shared("findings/moving", "findings/run.py", timed.parent / "moving")
