@@ -35,7 +35,7 @@ RELEASE_ONLY = (
     "findings", "memory", "features/deployments", "fairness", "cores",
     "cluster/remote-results", "cluster/slow-links", "cluster/service-limits",
     # They keep brokers under load or wait for faults for minutes. The simulator and shorter suites cover these areas in `all`.
-    "kills", "sinks/faults", "history/durability",
+    "sinks/faults", "history/durability",
     "cluster/quick", "cluster/growth", "cluster/failover", "cluster/surroundings", "cluster/metadata",
     # They read a large corpus or build many projects.
     "analysis/convert-public", "analysis/zeebe", "examples/moving", "examples/node-runners",
@@ -44,7 +44,7 @@ RELEASE_ONLY = (
     # They repeat a step of `all` with more seeds, another scenario or another backend.
     "seeds", "simulator/clusters", "simulator/losses", "simulator/crash-in-checkpoints",
     "simulator/full", "simulator/job-policies", "crates/analysis/long", "crates/history/long",
-    "bad-input/portable", "start-stop/portable", "crash/portable", "crash/power-loss-unflushed",
+    "bad-input/portable", "start-stop/portable",
     "history/oracle-crash-points", "history/oracle-power-loss", "history/oracle-tiny", "history/analytics-tiny",
     # They need a build of their own.
     "loom", "lint/clippy-release",
