@@ -22,4 +22,9 @@ impl FilesystemInfo {
     pub fn needs_flush(&self) -> bool {
         self.write_cache == "write back" && self.has_fua == Some(false)
     }
+
+    /// Whether a program outside the kernel implements the filesystem.
+    pub fn is_fuse(&self) -> bool {
+        self.kind.starts_with("fuse") || self.kind == "virtiofs"
+    }
 }

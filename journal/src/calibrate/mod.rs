@@ -98,6 +98,10 @@ pub struct Calibration {
 /// # Errors
 /// The directory cannot be written.
 pub fn load_or_calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoError> {
+    if filesystem_of(directory)?.is_fuse() {
+        // The kernel completes a direct write with RWF_DSYNC or O_DSYNC there without requesting a flush.
+        return Ok(Calibration { method: DurableMethod::LinkedSync, ..unmeasured(io.backend(), directory)? });
+    }
     let environment = environment(io.backend(), directory)?;
     let path = directory.join(FILE_NAME);
     let kept = std::fs::read_to_string(&path).ok().and_then(|text| Calibration::parse(&text));
