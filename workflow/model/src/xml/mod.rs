@@ -239,6 +239,12 @@ fn is_xml_char(c: char) -> bool {
 mod tests {
     use super::*;
 
+    /// Deployed models are parsed again at each start, so the parser must accept whatever a release has accepted.
+    #[test]
+    fn a_namespace_can_be_declared_twice() {
+        assert!(parse(br#"<a xmlns="u" xmlns="u" xmlns:b="v" xmlns:b="v"/>"#).is_ok());
+    }
+
     #[test]
     fn all_forms_of_the_dmn_namespace_are_known() {
         for part in [
