@@ -43,7 +43,14 @@ pub(super) fn translate(pattern: &str, flags: &str, line_ends: bool) -> Option<S
     while let Some(c) = rest.chars().next() {
         rest = &rest[c.len_utf8()..];
         match c {
-            '\\' => rest = escape(rest, brackets > 0, comments, &mut output)?,
+            '\\' => {
+                let is_class = rest.starts_with(|c| "dDwWsShHvpP".contains(c));
+                rest = escape(rest, brackets > 0, comments, &mut output)?;
+                // A class cannot start a range, as in `[\s-_]`.
+                if is_class && brackets > 0 && rest.starts_with('-') {
+                    output.push('\\');
+                }
+            }
             '[' => {
                 brackets += 1;
                 output.push('[');

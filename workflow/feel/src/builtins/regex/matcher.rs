@@ -255,11 +255,16 @@ impl<'m> Matcher<'m> {
             }
             c => c.is_some_and(|c| c.is_ascii_alphanumeric() || c == '_'),
         };
+        // As in Java, CRLF is one line terminator, and no line starts at the end of the text.
+        let is_line_edge = |c: Option<char>| {
+            c.is_none_or(|c| matches!(c, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}'))
+                && (before, after) != (Some('\r'), Some('\n'))
+        };
         match assertion {
             Assertion::StartText => before.is_none(),
             Assertion::EndText => after.is_none(),
-            Assertion::StartLine { .. } => before.is_none_or(|c| c == '\n'),
-            Assertion::EndLine { .. } => after.is_none_or(|c| c == '\n'),
+            Assertion::StartLine { .. } => after.is_some() && is_line_edge(before),
+            Assertion::EndLine { .. } => is_line_edge(after),
             Assertion::WordBoundary => is_word(before) != is_word(after),
             Assertion::NotWordBoundary => is_word(before) == is_word(after),
             _ => unreachable!("the compiler refuses other assertions"),
