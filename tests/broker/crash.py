@@ -10,6 +10,7 @@ import argparse
 import contextlib
 import pathlib
 import random
+import re
 import sys
 import time
 
@@ -57,6 +58,10 @@ def crash_repeatedly(options):
             time.sleep(rng.uniform(0, 2))
             broker.kill()
             forgot = disk.forget() if disk else "the page cache survives"
+            if disk:
+                # Release 0.5 could store this choice, which the file system does not honor.
+                choice = broker.data_dir / "io-method.toml"
+                choice.write_text(re.sub(r'(?m)^method = .*', 'method = "rwf-dsync"', choice.read_text()))
             print(f"crash: round {number}: ready after {broker.start():.3f} s ({forgot})", flush=True)
             load.communicate(timeout=300)
         keys = read_ledger(*ledgers)

@@ -1,5 +1,7 @@
 //! The properties of a filesystem and its disk.
 
+use super::DurableMethod;
+
 /// Filesystem and disk of a directory. Unknown values are empty or `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FilesystemInfo {
@@ -23,8 +25,10 @@ impl FilesystemInfo {
         self.write_cache == "write back" && self.has_fua == Some(false)
     }
 
-    /// Whether a program outside the kernel implements the filesystem.
-    pub fn is_fuse(&self) -> bool {
-        self.kind.starts_with("fuse") || self.kind == "virtiofs"
+    /// Whether a write by this method is known to be durable here. Each filesystem has to implement `RWF_DSYNC` and
+    /// `O_DSYNC` for asynchronous direct writes by itself, and FUSE does not.
+    pub fn honors(&self, method: DurableMethod) -> bool {
+        !matches!(method, DurableMethod::RwfDsync | DurableMethod::OpenDsync)
+            || matches!(&*self.kind, "ext4" | "xfs" | "btrfs")
     }
 }

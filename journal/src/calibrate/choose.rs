@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidemill_core::io::{DurableMethod, Io, IoError};
+use tidemill_core::io::{DurableMethod, FilesystemInfo, Io, IoError};
 use tidemill_core::limits::JOURNAL_OVERLAP_BYTES;
 
 use super::Measured;
@@ -36,9 +36,12 @@ pub(super) struct Choice {
     pub(super) measured: Vec<Measured>,
 }
 
-/// `needs_flush`: the disk has a volatile cache and no FUA.
-pub(super) fn choose(io: &mut dyn Io, target: &Target, needs_flush: bool) -> Result<Choice, IoError> {
-    let (method, mut measured) = choose_method(io, target, needs_flush)?;
+pub(super) fn choose(
+    io: &mut dyn Io,
+    target: &Target,
+    filesystem: &FilesystemInfo,
+) -> Result<Choice, IoError> {
+    let (method, mut measured) = choose_method(io, target, filesystem)?;
     let of_method = measured.len();
     let of_depth = |in_flight: usize, depth: usize| {
         Series::new(Candidate { method, depth, write_bytes: in_flight / depth })

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidemill_core::io::{Backend, DurableMethod, Io, IoError};
+use tidemill_core::io::{Backend, DurableMethod, FilesystemInfo, Io, IoError};
 
 use super::Measured;
 use super::choose::interleave;
@@ -37,12 +37,11 @@ const UNDISTURBED_MAX: u64 = 125;
 /// without FUA the default took 2.5 to 60 times as long there, and the other methods rarely twice as long.
 const BUSY_MAX: u64 = 200;
 
-/// Returns the best method, and the measurements of each method on idle and busy cores. `needs_flush`: the disk has a
-/// volatile cache and no FUA.
+/// Returns the best method, and the measurements of each method on idle and busy cores.
 pub(super) fn choose_method(
     io: &mut dyn Io,
     target: &Target,
-    needs_flush: bool,
+    filesystem: &FilesystemInfo,
 ) -> Result<(DurableMethod, Vec<Measured>), IoError> {
     // In the portable backend these two methods make the same calls as the blocking one.
     let is_same = |method| matches!(method, DurableMethod::WriteThenSync | DurableMethod::LinkedSync);
@@ -50,7 +49,7 @@ pub(super) fn choose_method(
     let methods = BY_PREFERENCE.into_iter().filter(|method| has_ring || !is_same(*method));
     let mut idle: Vec<Series> = Vec::new();
     for method in methods {
-        if is_supported(io, target, method)? {
+        if filesystem.honors(method) && is_supported(io, target, method)? {
             idle.push(series_of(method));
         }
     }
@@ -69,7 +68,7 @@ pub(super) fn choose_method(
             own.ratio_percent = own.writes_per_second * 100 / other.writes_per_second.max(1);
         }
     }
-    Ok((best(&pairs, needs_flush), pairs.concat()))
+    Ok((best(&pairs, filesystem.needs_flush()), pairs.concat()))
 }
 
 fn series_of(method: DurableMethod) -> Series {

@@ -98,14 +98,12 @@ pub struct Calibration {
 /// # Errors
 /// The directory cannot be written.
 pub fn load_or_calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoError> {
-    if filesystem_of(directory)?.is_fuse() {
-        // The kernel completes a direct write with RWF_DSYNC or O_DSYNC there without requesting a flush.
-        return Ok(Calibration { method: DurableMethod::LinkedSync, ..unmeasured(io.backend(), directory)? });
-    }
+    let filesystem = filesystem_of(directory)?;
     let environment = environment(io.backend(), directory)?;
     let path = directory.join(FILE_NAME);
     let kept = std::fs::read_to_string(&path).ok().and_then(|text| Calibration::parse(&text));
-    if let Some(kept) = kept.filter(|kept| kept.environment == environment) {
+    if let Some(kept) = kept.filter(|kept| kept.environment == environment && filesystem.honors(kept.method))
+    {
         return Ok(kept);
     }
     let calibration = calibrate(io, directory)?;
@@ -150,11 +148,11 @@ fn remove_leftovers(directory: &Path) {
 pub fn calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoError> {
     let environment = environment(io.backend(), directory)?;
     let direct = probe_direct_io(directory)?;
-    let needs_flush = filesystem_of(directory)?.needs_flush();
+    let filesystem = filesystem_of(directory)?;
     remove_leftovers(directory);
     let path = directory.join(format!("{FILE_PREFIX}{}{FILE_SUFFIX}", std::process::id()));
     let result =
-        Target::create(io, &path, direct).and_then(|target| choose::choose(io, &target, needs_flush));
+        Target::create(io, &path, direct).and_then(|target| choose::choose(io, &target, &filesystem));
     // An error of the measurement is more useful than one of the removal.
     let removed = io.files().unlink(&path);
     let choice = result?;
