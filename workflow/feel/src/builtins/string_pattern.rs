@@ -13,13 +13,12 @@ use std::rc::Rc;
 /// Compiles a pattern. The error names it.
 fn compiled(
     interpreter: &mut Interpreter<'_, '_>,
-    input: &str,
     pattern: &str,
     flags: &str,
     what: &str,
 ) -> Result<Rc<Pattern>, BuiltinError> {
     let invalid = || BuiltinError::Message(format!("Invalid pattern{what} '{pattern}'"));
-    interpreter.regexes.get(pattern, flags, input).ok_or_else(invalid)
+    interpreter.regexes.get(pattern, flags).ok_or_else(invalid)
 }
 
 pub(super) fn matches<'a>(
@@ -31,7 +30,7 @@ pub(super) fn matches<'a>(
         [Value::String(input), Value::String(pattern), Value::String(flags)] => (input, pattern, &**flags),
         _ => return Err(BuiltinError::IllegalArguments),
     };
-    let regex = compiled(interpreter, input, pattern, flags, "")?;
+    let regex = compiled(interpreter, pattern, flags, "")?;
     Ok(Value::Boolean(Matcher::new(&regex, input).next_match()?.is_some()))
 }
 
@@ -46,7 +45,7 @@ pub(super) fn replace<'a>(
         }
         _ => return Err(BuiltinError::IllegalArguments),
     };
-    let regex = compiled(interpreter, input, pattern, flags, "")?;
+    let regex = compiled(interpreter, pattern, flags, "")?;
     let (mut result, mut end, mut matcher) = (String::new(), 0, Matcher::new(&regex, input));
     while let Some(captures) = matcher.next_match()? {
         result.push_str(&input[end..captures.whole().start]);
@@ -128,7 +127,7 @@ pub(super) fn split<'a>(interpreter: &mut Interpreter<'a, '_>, arguments: &[Valu
     let [Value::String(input), Value::String(pattern)] = arguments else {
         return Err(BuiltinError::IllegalArguments);
     };
-    let regex = compiled(interpreter, input, pattern, "", " for delimiter")?;
+    let regex = compiled(interpreter, pattern, "", " for delimiter")?;
     let (mut parts, mut end) = (Vec::new(), 0);
     for found in find_all(&regex, input)? {
         if found.end == 0 {
@@ -148,7 +147,7 @@ pub(super) fn extract<'a>(
     let [Value::String(input), Value::String(pattern)] = arguments else {
         return Err(BuiltinError::IllegalArguments);
     };
-    let regex = compiled(interpreter, input, pattern, "", "")?;
+    let regex = compiled(interpreter, pattern, "", "")?;
     let found = find_all(&regex, input)?;
     Ok(Value::list(found.into_iter().map(|found| Value::string(&input[found])).collect()))
 }

@@ -19,20 +19,28 @@ const FOLDED_CHARACTER_COST: usize = 100;
 static CASED: LazyLock<ClassUnicode> =
     LazyLock::new(|| exact(r"\p{Changes_When_Casemapped}").expect("the Unicode tables are compiled in"));
 
+/// The letters whose case is ignored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Folding {
+    None,
+    Ascii,
+    Unicode,
+}
+
 /// Parses a pattern that matches one character; `None` if it is invalid.
-pub(super) fn parse(text: &str, ignores_case: bool) -> Option<ClassUnicode> {
+pub(super) fn parse(text: &str, folding: Folding) -> Option<ClassUnicode> {
     let properties = text.matches("\\p").count() + text.matches("\\P").count();
     // Each item is merged into the sorted ranges before it.
     budget::charge((text.len() + 10) * (BYTE_COST + text.len() + 1_000 * properties.min(10)));
     budget::charge(properties * PROPERTY_COST);
-    if !ignores_case {
+    if folding == Folding::None {
         return exact(text);
     }
     match &ast::parse::Parser::new().parse(text).ok()? {
-        Ast::ClassBracketed(class) => bracketed(text, class),
+        Ast::ClassBracketed(class) => bracketed(text, class, folding),
         Ast::ClassUnicode(class) => named(text, class.is_negated()),
         Ast::ClassPerl(_) => exact(text),
-        _ => fold(exact(text)?),
+        _ => fold(exact(text)?, folding),
     }
 }
 
@@ -43,12 +51,14 @@ pub(super) fn single(text: &str) -> Option<ClassUnicode> {
 }
 
 /// Adds the other cases of all characters.
-pub(super) fn fold(mut class: ClassUnicode) -> Option<ClassUnicode> {
+pub(super) fn fold(mut class: ClassUnicode, folding: Folding) -> Option<ClassUnicode> {
+    let letters = if folding == Folding::Ascii { &range('A', 'z') } else { &*CASED };
     let mut cased = class.clone();
-    cased.intersect(&CASED);
+    cased.intersect(letters);
     let count = class.ranges().len() + cased.iter().map(ClassUnicodeRange::len).sum::<usize>();
     budget::charge(FOLDING_COST + count * FOLDED_CHARACTER_COST);
     cased.try_case_fold_simple().ok()?;
+    cased.intersect(letters);
     class.union(&cased);
     Some(class)
 }
@@ -58,7 +68,7 @@ fn range(start: char, end: char) -> ClassUnicode {
 }
 
 /// Parses a case-sensitive class.
-fn exact(text: &str) -> Option<ClassUnicode> {
+pub(super) fn exact(text: &str) -> Option<ClassUnicode> {
     match regex_syntax::parse(text).ok()?.into_kind() {
         HirKind::Class(hir::Class::Unicode(class)) => Some(class),
         HirKind::Class(hir::Class::Bytes(class)) => class.to_unicode_class(),
@@ -76,20 +86,20 @@ fn negated_if(is_negated: bool, mut class: ClassUnicode) -> ClassUnicode {
 
 /// A Unicode property or a POSIX class. Its case is folded before it is negated.
 fn named(text: &str, is_negated: bool) -> Option<ClassUnicode> {
-    Some(negated_if(is_negated, fold(negated_if(is_negated, exact(text)?))?))
+    Some(negated_if(is_negated, fold(negated_if(is_negated, exact(text)?), Folding::Unicode)?))
 }
 
 /// The parser limits the nesting of brackets, and with it the recursion here.
-fn bracketed(text: &str, class: &ClassBracketed) -> Option<ClassUnicode> {
-    Some(negated_if(class.negated, set(text, &class.kind)?))
+fn bracketed(text: &str, class: &ClassBracketed, folding: Folding) -> Option<ClassUnicode> {
+    Some(negated_if(class.negated, set(text, &class.kind, folding)?))
 }
 
-fn set(text: &str, class: &ClassSet) -> Option<ClassUnicode> {
+fn set(text: &str, class: &ClassSet, folding: Folding) -> Option<ClassUnicode> {
     let operation = match class {
-        ClassSet::Item(inner) => return fold(item(text, inner)?),
+        ClassSet::Item(inner) => return fold(item(text, inner, folding)?, folding),
         ClassSet::BinaryOp(operation) => operation,
     };
-    let (mut left, right) = (set(text, &operation.lhs)?, set(text, &operation.rhs)?);
+    let (mut left, right) = (set(text, &operation.lhs, folding)?, set(text, &operation.rhs, folding)?);
     match operation.kind {
         ClassSetBinaryOpKind::Intersection => left.intersect(&right),
         ClassSetBinaryOpKind::Difference => left.difference(&right),
@@ -98,7 +108,7 @@ fn set(text: &str, class: &ClassSet) -> Option<ClassUnicode> {
     Some(left)
 }
 
-fn item(text: &str, class: &ClassSetItem) -> Option<ClassUnicode> {
+fn item(text: &str, class: &ClassSetItem, folding: Folding) -> Option<ClassUnicode> {
     let source = &text[class.span().start.offset..class.span().end.offset];
     match class {
         ClassSetItem::Empty(_) => Some(ClassUnicode::empty()),
@@ -107,9 +117,9 @@ fn item(text: &str, class: &ClassSetItem) -> Option<ClassUnicode> {
         ClassSetItem::Ascii(posix) => named(&format!("[{source}]"), posix.negated),
         ClassSetItem::Unicode(property) => named(source, property.is_negated()),
         ClassSetItem::Perl(_) => exact(source),
-        ClassSetItem::Bracketed(inner) => bracketed(text, inner),
+        ClassSetItem::Bracketed(inner) => bracketed(text, inner, folding),
         ClassSetItem::Union(union) => union.items.iter().try_fold(ClassUnicode::empty(), |mut all, inner| {
-            all.union(&item(text, inner)?);
+            all.union(&item(text, inner, folding)?);
             Some(all)
         }),
     }
@@ -139,7 +149,7 @@ mod tests {
         ];
         for text in classes {
             let expected = exact(&format!("(?i){text}"));
-            assert!(expected.is_some() && parse(text, true) == expected, "{text}");
+            assert!(expected.is_some() && parse(text, Folding::Unicode) == expected, "{text}");
         }
         let mut uncased = negated_if(true, CASED.clone());
         uncased.case_fold_simple();
@@ -150,7 +160,7 @@ mod tests {
     fn folding_is_charged_for_the_characters_that_have_a_case() {
         let steps = |text| {
             let reading = Reading::now();
-            assert!(limited(|| parse(text, true)).is_ok_and(|class| class.is_some()));
+            assert!(limited(|| parse(text, Folding::Unicode)).is_ok_and(|class| class.is_some()));
             reading.steps_since()
         };
         assert!(steps("[a-z]") < 500);

@@ -1,11 +1,12 @@
 //! Compiles the syntax tree of a pattern into a program for the matcher.
 
-use super::class;
+use super::class::{self, Folding};
 use crate::budget;
 use crate::limits::REGEX_SIZE_BYTES_MAX;
 use fancy_regex::{Assertion, Expr, LookAround};
 use regex_syntax::hir::{ClassUnicode, ClassUnicodeRange};
 use std::collections::HashMap;
+use std::sync::LazyLock;
 
 /// The cost of compiling a node, units of work.
 const NODE_COST: usize = 40;
@@ -37,10 +38,12 @@ pub(super) enum Instruction {
     },
     Backreference {
         group: u32,
-        ignores_case: bool,
+        folding: Folding,
     },
     /// Moves back by this many characters.
     Back(u32),
+    /// Fails unless the position is the one in this slot.
+    At(u32),
     /// Matches the instructions up to the next `Accept` on their own, then continues at `next`.
     Nested {
         kind: Nested,
@@ -80,6 +83,13 @@ impl Class {
     }
 }
 
+/// Whether a character is a nonspacing mark.
+pub(super) fn is_accent(c: char) -> bool {
+    static MARKS: LazyLock<Class> =
+        LazyLock::new(|| Class::new(&class::exact(r"\p{Mn}").expect("the Unicode tables are compiled in")));
+    !c.is_ascii() && MARKS.contains(c)
+}
+
 /// A compiled pattern.
 #[derive(Debug, Default)]
 pub(crate) struct Pattern {
@@ -97,14 +107,16 @@ pub(crate) struct Pattern {
 
 impl Pattern {
     /// Compiles a pattern in the dialect of `fancy_regex`; `None` if it is invalid or too large.
-    pub(super) fn new(text: &str) -> Option<Pattern> {
+    pub(super) fn new(text: &str, folds_unicode: bool) -> Option<Pattern> {
         // The parser limits the depth of the tree, and with it the recursion here.
         let tree = Expr::parse_tree(text).ok()?;
         let groups = 1 + count_groups(&tree.expr);
         let names =
             tree.named_groups.into_iter().filter_map(|(name, all)| Some((name, *all.last()?))).collect();
         let pattern = Pattern { groups, slots: 2 * groups as u32, names, ..Pattern::default() };
-        let mut compiler = Compiler { pattern, next_group: 1, known_classes: HashMap::new(), bytes: 0 };
+        let folding = if folds_unicode { Folding::Unicode } else { Folding::Ascii };
+        let mut compiler =
+            Compiler { pattern, folding, next_group: 1, known_classes: HashMap::new(), bytes: 0 };
         compiler.node(&tree.expr)?;
         compiler.push(Instruction::Accept)?;
         let mut pattern = compiler.pattern;
@@ -143,6 +155,8 @@ impl Pattern {
 
 struct Compiler {
     pattern: Pattern,
+    /// The effect of the flag `i`.
+    folding: Folding,
     next_group: u32,
     /// Indices of classes by their node, which a counted repetition compiles several times.
     known_classes: HashMap<*const Expr, u32>,
@@ -175,22 +189,27 @@ impl Compiler {
 
     fn node(&mut self, node: &Expr) -> Option<()> {
         budget::charge(NODE_COST);
+        let own = self.folding;
+        let folding = |ignores_case: &bool| if *ignores_case { own } else { Folding::None };
         let instruction = match node {
             Expr::Empty => return Some(()),
             Expr::Concat(parts) => return parts.iter().try_for_each(|part| self.node(part)),
-            Expr::Alt(choices) => return self.alternatives(choices, Self::node),
+            Expr::Alt(choices) => return self.alternatives(choices),
             Expr::Repeat { child, lo, hi, greedy } => return self.repeat(child, *lo, *hi, *greedy),
             Expr::AtomicGroup(inner) => return self.nested(Nested::Atomic, |this| this.node(inner)),
             Expr::LookAround(inner, look) => return self.look_around(inner, *look),
             Expr::Literal { val, casei: false } => {
                 return val.chars().try_for_each(|c| self.push(Instruction::Char(c)).map(drop));
             }
-            Expr::Literal { val, casei: true } => self.class(node, || class::fold(class::single(val)?))?,
-            Expr::Delegate { inner, casei } => self.class(node, || class::parse(inner, *casei))?,
+            Expr::Literal { val, casei: true } => {
+                self.class(node, || class::fold(class::single(val)?, own))?
+            }
+            Expr::Delegate { inner, casei } => self.class(node, || class::parse(inner, folding(casei)))?,
             Expr::Any { newline, crlf: false } => Instruction::Any { newline: *newline },
             Expr::Assertion(
                 assertion @ (Assertion::StartText
                 | Assertion::EndText
+                | Assertion::EndTextIgnoreTrailingNewlines { crlf: false }
                 | Assertion::StartLine { crlf: false }
                 | Assertion::EndLine { crlf: false }
                 | Assertion::WordBoundary
@@ -206,7 +225,7 @@ impl Compiler {
             }
             Expr::Backref { group, casei } if (1..self.pattern.groups).contains(group) => {
                 self.pattern.has_backreferences = true;
-                Instruction::Backreference { group: *group as u32, ignores_case: *casei }
+                Instruction::Backreference { group: *group as u32, folding: folding(casei) }
             }
             // Java has no conditionals, subroutines or other assertions.
             _ => return None,
@@ -226,16 +245,16 @@ impl Compiler {
         Some(Instruction::Class(index))
     }
 
-    fn alternatives(&mut self, choices: &[Expr], compile: fn(&mut Self, &Expr) -> Option<()>) -> Option<()> {
+    fn alternatives(&mut self, choices: &[Expr]) -> Option<()> {
         let (last, others) = choices.split_last()?;
         let mut jumps = Vec::new();
         for choice in others {
             let split = self.reserve()?;
-            compile(self, choice)?;
+            self.node(choice)?;
             jumps.push(self.reserve()?);
             self.split(split, true);
         }
-        compile(self, last)?;
+        self.node(last)?;
         let end = self.here();
         jumps.into_iter().for_each(|at| self.pattern.program[at as usize] = Instruction::Jump(end));
         Some(())
@@ -288,18 +307,27 @@ impl Compiler {
     fn look_around(&mut self, inner: &Expr, look: LookAround) -> Option<()> {
         let is_positive = matches!(look, LookAround::LookAhead | LookAround::LookBehind);
         let kind = if is_positive { Nested::Look } else { Nested::NegativeLook };
-        self.nested(kind, |this| match (look, inner) {
-            (LookAround::LookAhead | LookAround::LookAheadNeg, _) => this.node(inner),
-            (_, Expr::Alt(choices)) => this.alternatives(choices, Self::behind),
-            _ => this.behind(inner),
-        })
+        let is_ahead = matches!(look, LookAround::LookAhead | LookAround::LookAheadNeg);
+        self.nested(kind, |this| if is_ahead { this.node(inner) } else { this.behind(inner) })
     }
 
-    /// Matches a node that ends at the current position. It must have a fixed length.
+    /// Matches a node that ends at the current position. Its length must be bounded, and the shortest is tried first.
     fn behind(&mut self, node: &Expr) -> Option<()> {
-        let (characters, true) = length(node) else { return None };
-        self.push(Instruction::Back(u32::try_from(characters).ok()?))?;
-        self.node(node)
+        let ((least, most), slot) = (length(node), self.pattern.slots);
+        if most == usize::MAX {
+            return None;
+        }
+        self.pattern.slots += 1;
+        self.push(Instruction::Save(slot))?;
+        self.push(Instruction::Back(u32::try_from(least).ok()?))?;
+        let mut splits = Vec::new();
+        for _ in least..most {
+            splits.push(self.reserve()?);
+            self.push(Instruction::Back(1))?;
+        }
+        splits.into_iter().for_each(|split| self.split(split, false));
+        self.node(node)?;
+        self.push(Instruction::At(slot)).map(drop)
     }
 }
 
@@ -315,25 +343,25 @@ fn count_groups(node: &Expr) -> usize {
     }
 }
 
-/// The minimal number of characters that a node matches, and whether it always matches that many.
-fn length(node: &Expr) -> (usize, bool) {
+/// The minimal and the maximal number of characters that a node matches.
+fn length(node: &Expr) -> (usize, usize) {
     budget::charge(6);
     match node {
-        Expr::Any { .. } | Expr::Delegate { .. } => (1, true),
-        Expr::Literal { val, .. } => (val.chars().count(), true),
+        Expr::Any { .. } | Expr::Delegate { .. } => (1, 1),
+        Expr::Literal { val, .. } => (val.chars().count(), val.chars().count()),
         Expr::Concat(parts) => {
-            parts.iter().map(length).fold((0, true), |a, b| (a.0.saturating_add(b.0), a.1 && b.1))
+            parts.iter().map(length).fold((0, 0), |a, b| (a.0.saturating_add(b.0), a.1.saturating_add(b.1)))
         }
         Expr::Alt(parts) => {
-            parts.iter().map(length).reduce(|a, b| (a.0.min(b.0), a == b && a.1)).unwrap_or((0, true))
+            parts.iter().map(length).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).unwrap_or((0, 0))
         }
         Expr::Group(inner) => length(inner),
         Expr::AtomicGroup(inner) => length(inner),
         Expr::Repeat { child, lo, hi, .. } => {
-            let (least, is_fixed) = length(child);
-            (least.saturating_mul(*lo), is_fixed && lo == hi)
+            let (least, most) = length(child);
+            (least.saturating_mul(*lo), most.saturating_mul(*hi))
         }
-        Expr::Backref { .. } => (0, false),
-        _ => (0, true),
+        Expr::Backref { .. } => (0, usize::MAX),
+        _ => (0, 0),
     }
 }

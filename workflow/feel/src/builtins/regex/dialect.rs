@@ -1,84 +1,273 @@
-//! Translates regular expressions from Java's dialect to that of the `fancy_regex` crate. In Java the classes `\d \w \s
-//! \h` are ASCII, POSIX classes have other names, and `\Q…\E` quotes text.
+//! Translates regular expressions from Java's syntax to that of the `fancy_regex` crate.
+//!
+//! Escapes, quotations, bracket expressions and the flags `x`, `u` and `U` are resolved here, because the two syntaxes
+//! give them different meanings. Groups and repetitions are copied.
 
-/// Named classes: the name in Java's `\p{…}` and the content of a bracket expression.
-const NAMED: [(&str, &str); 13] = [
-    ("Lower", "a-z"),
-    ("Upper", "A-Z"),
-    ("ASCII", "\\x00-\\x7F"),
-    ("Alpha", "a-zA-Z"),
-    ("Digit", "0-9"),
-    ("Alnum", "a-zA-Z0-9"),
-    ("Punct", "!-/:-@\\[-`{-~"),
-    ("Graph", "!-~"),
-    ("Print", "\\x20-\\x7E"),
-    ("Blank", " \\t"),
-    ("Cntrl", "\\x00-\\x1F\\x7F"),
-    ("XDigit", "0-9a-fA-F"),
-    ("Space", " \\t\\n\\x0B\\f\\r"),
+/// The classes that Java names with a letter or in `\p{…}`: the content of a bracket expression without the flag `U`,
+/// and with it.
+const CLASSES: [(&str, &str, &str); 18] = [
+    ("d", "0-9", r"\d"),
+    ("w", "a-zA-Z_0-9", r"\w"),
+    ("s", r" \t-\r", r"\s"),
+    ("h", HORIZONTAL, HORIZONTAL),
+    ("v", VERTICAL, VERTICAL),
+    ("Lower", "a-z", r"\p{Lowercase}"),
+    ("Upper", "A-Z", r"\p{Uppercase}"),
+    ("ASCII", r"\x00-\x7F", r"\x00-\x7F"),
+    ("Alpha", "a-zA-Z", r"\p{Alphabetic}"),
+    ("Digit", "0-9", r"\d"),
+    ("Alnum", "a-zA-Z0-9", r"\p{Alphabetic}\d"),
+    ("Punct", r"!-/:-@\[-`{-~", r"\p{P}"),
+    ("Graph", "!-~", r"[^\s\p{Cc}\p{Cn}]"),
+    ("Print", " -~", r"[^\p{Zl}\p{Zp}\p{Cc}\p{Cn}]"),
+    ("Blank", r" \t", r"\t\p{Zs}"),
+    ("Cntrl", r"\x00-\x1F\x7F", r"\p{Cc}"),
+    ("XDigit", "0-9a-fA-F", r"\d\p{Hex_Digit}"),
+    ("Space", r" \t-\r", r"\s"),
 ];
+const HORIZONTAL: &str = r" \t\x{A0}\x{1680}\x{180E}\x{2000}-\x{200A}\x{202F}\x{205F}\x{3000}";
+const VERTICAL: &str = r"\n-\r\x{85}\x{2028}\x{2029}";
 
-/// Line terminators in Java. For the regex engine there is only `\\n`.
-const LINE_ENDS: &str = "\\n\\r\\u{85}\\u{2028}\\u{2029}";
-
-/// Whether the text has line terminators that Java and the regex engine treat differently: others than `\\n`, or one at
-/// the end.
-pub(super) fn has_line_ends(text: &str) -> bool {
-    text.ends_with('\n')
-        || text.contains('\r')
-        || (!text.is_ascii() && text.contains(['\u{85}', '\u{2028}', '\u{2029}']))
+/// A pattern in the syntax of `fancy_regex`.
+#[derive(Default)]
+pub(super) struct Translation {
+    pub text: String,
+    /// Whether the pattern has the flag `u` or `U`. Otherwise, only ASCII letters have a case.
+    pub folds_unicode: bool,
 }
 
-/// Translates a pattern. `line_ends` says whether the input has such line terminators. Returns `None` for an invalid
-/// pattern.
-pub(super) fn translate(pattern: &str, flags: &str, line_ends: bool) -> Option<String> {
-    let is_set = |flag: char| flags.contains(flag) || sets_flag(pattern, flag);
-    let comments = flags.contains('x');
-    let (dot, end) = (line_ends && !is_set('s'), line_ends && !is_set('m'));
-    // Without the flag `u`, case folding applies to ASCII letters only.
-    let folds_ascii = is_set('i') && !sets_flag(pattern, 'u');
-    let mut output = String::with_capacity(pattern.len() + 16);
-    let mut rest = pattern;
-    let mut brackets = 0_usize;
-    while let Some(c) = rest.chars().next() {
-        rest = &rest[c.len_utf8()..];
-        match c {
-            '\\' => {
-                let is_class = rest.starts_with(|c| "dDwWsShHvpP".contains(c));
-                rest = escape(rest, brackets > 0, comments, &mut output)?;
-                // A class cannot start a range, as in `[\s-_]`.
-                if is_class && brackets > 0 && rest.starts_with('-') {
-                    output.push('\\');
+/// Translates a pattern. Returns `None` if it is invalid.
+pub(super) fn translate(pattern: &str) -> Option<Translation> {
+    let mut translator = Translator { rest: pattern, ..Translator::default() };
+    translator.sequence()?;
+    Some(translator.output)
+}
+
+enum Token {
+    /// A character without a backslash, which may be an operator.
+    Plain(char),
+    Literal(char),
+    /// A translated character class.
+    Class(String),
+    /// A translated escape that is not allowed in brackets.
+    Other(String),
+    End,
+}
+
+/// The flags that the translation depends on.
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    has_comments: bool,
+    has_unicode_classes: bool,
+}
+
+#[derive(Default)]
+struct Translator<'p> {
+    rest: &'p str,
+    output: Translation,
+    flags: Flags,
+    /// Whether the position is between `\Q` and `\E`.
+    is_quoted: bool,
+}
+
+impl<'p> Translator<'p> {
+    fn sequence(&mut self) -> Option<()> {
+        let mut outer_flags = Vec::new();
+        loop {
+            match self.token()? {
+                Token::End => return Some(()),
+                Token::Plain('[') => self.brackets()?,
+                Token::Plain('{') if !is_repetition(self.rest) => return None,
+                // Without the flag `m`, Java's `$` is `\Z`. With it, `\Z` adds nothing.
+                Token::Plain('$') => self.push(r"(?:$|\Z)"),
+                Token::Plain('(') => {
+                    let flags = self.flags;
+                    outer_flags.extend(self.opens_group()?.then_some(flags));
                 }
+                Token::Plain(')') => {
+                    self.flags = outer_flags.pop()?;
+                    self.push(")");
+                }
+                Token::Plain(c) => self.output.text.push(c),
+                Token::Literal(c) => self.push_literal(c),
+                Token::Class(text) | Token::Other(text) => self.push(&text),
             }
-            '[' => {
-                brackets += 1;
-                output.push('[');
-            }
-            // A brace that starts no repetition is an error in Java.
-            '{' if brackets == 0 && !is_repetition(rest) => return None,
-            '(' if brackets == 0 && rest.starts_with("?#") => return None,
-            ']' => {
-                brackets = brackets.saturating_sub(1);
-                output.push(']');
-            }
-            '.' if dot && brackets == 0 => output.push_str(&format!("[^{LINE_ENDS}]")),
-            '$' if end && brackets == 0 => output.push_str(&format!("(?=(?:\\r\\n|[{LINE_ENDS}])?\\z)")),
-            letter if folds_ascii && brackets == 0 && !letter.is_ascii() && letter.is_alphabetic() => {
-                output.push_str(&format!("(?-i:{letter})"));
-            }
-            other => output.push(other),
         }
     }
-    Some(output)
+
+    /// Translates an opening parenthesis and its flags. Returns `false` if it only sets flags, as in `(?i)`.
+    fn opens_group(&mut self) -> Option<bool> {
+        if !self.rest.starts_with('?') || self.rest[1..].starts_with(['=', '!', '<', '>', 'P']) {
+            self.push("(");
+            return Some(true);
+        }
+        self.take();
+        let (mut is_on, mut copied) = (true, String::new());
+        let opens_group = loop {
+            match self.take()? {
+                end @ (':' | ')') => break end == ':',
+                '-' if is_on => is_on = false,
+                'x' => self.flags.has_comments = is_on,
+                flag @ ('u' | 'U') => {
+                    self.output.folds_unicode |= is_on;
+                    if flag == 'U' {
+                        self.flags.has_unicode_classes = is_on;
+                    }
+                }
+                flag @ ('i' | 'm' | 's') => copied += &format!("(?{}{flag})", if is_on { "" } else { "-" }),
+                _ => return None,
+            }
+        };
+        self.push(if opens_group { "(?:" } else { "" });
+        self.push(&copied);
+        Some(opens_group)
+    }
+
+    /// Translates a bracket expression, whose `[` has been read.
+    fn brackets(&mut self) -> Option<()> {
+        let (mut depth, mut token) = (0_usize, Token::Plain('['));
+        loop {
+            match token {
+                Token::Plain('[') => {
+                    depth += 1;
+                    let is_negated = self.skip("^");
+                    self.push(if is_negated { "[^" } else { "[" });
+                    if self.skip("]") {
+                        token = Token::Literal(']');
+                        continue;
+                    }
+                }
+                Token::Plain(']') => {
+                    depth -= 1;
+                    self.push("]");
+                    if depth == 0 {
+                        return Some(());
+                    }
+                }
+                Token::Plain('&') if self.skip("&") => {
+                    // An intersection with a missing operand has no defined meaning.
+                    if self.output.text.ends_with(['[', '^']) || self.rest.starts_with(['&', ']']) {
+                        return None;
+                    }
+                    self.push("&&");
+                }
+                Token::Plain(start) | Token::Literal(start) => {
+                    self.push_literal(start);
+                    // Any other hyphen stands for itself, as in `[\s-_]`.
+                    if !self.is_quoted
+                        && !self.rest.starts_with("-]")
+                        && !self.rest.starts_with("-[")
+                        && self.skip("-")
+                    {
+                        let (Token::Plain(end) | Token::Literal(end)) = self.token()? else { return None };
+                        self.push("-");
+                        self.push_literal(end);
+                    }
+                }
+                Token::Class(text) => self.push(&text),
+                Token::Other(_) | Token::End => return None,
+            }
+            token = self.token()?;
+        }
+    }
+
+    fn token(&mut self) -> Option<Token> {
+        loop {
+            if self.is_quoted && self.skip(r"\E") {
+                self.is_quoted = false;
+            }
+            let Some(c) = self.take() else { return Some(Token::End) };
+            match c {
+                _ if self.is_quoted => return Some(Token::Literal(c)),
+                '\\' if self.skip("Q") => self.is_quoted = true,
+                '\\' => return self.escape(),
+                ' ' | '\t'..='\r' if self.flags.has_comments => {}
+                '#' if self.flags.has_comments => {
+                    self.rest = self.rest.trim_start_matches(|c| !super::matcher::is_line_terminator(c));
+                }
+                _ => return Some(Token::Plain(c)),
+            }
+        }
+    }
+
+    fn escape(&mut self) -> Option<Token> {
+        let code = |digits: &str, radix| char::from_u32(u32::from_str_radix(digits, radix).ok()?);
+        let c = self.take()?;
+        Some(match c {
+            'p' | 'P' => {
+                let name = if self.skip("{") { self.take_until('}')? } else { self.take_bytes(1)? };
+                Token::Class(
+                    self.class(name, c == 'P').filter(|_| name.len() > 1).or_else(|| property(c, name))?,
+                )
+            }
+            'a' => Token::Literal('\x07'),
+            'e' => Token::Literal('\x1B'),
+            'f' => Token::Literal('\x0C'),
+            'n' => Token::Literal('\n'),
+            'r' => Token::Literal('\r'),
+            't' => Token::Literal('\t'),
+            'c' => Token::Literal(char::from_u32(u32::from(self.take()?) ^ 64)?),
+            'u' => Token::Literal(code(self.take_bytes(4)?, 16)?),
+            'x' if self.skip("{") => Token::Literal(code(self.take_until('}')?, 16)?),
+            'x' => Token::Literal(code(self.take_bytes(2)?, 16)?),
+            '0' => {
+                let most = if self.rest.starts_with(['0', '1', '2', '3']) { 3 } else { 2 };
+                let count = self.rest.chars().take(most).take_while(|c| c.is_digit(8)).count();
+                Token::Literal(code(self.take_bytes(count)?, 8)?)
+            }
+            'R' => Token::Other(format!(r"(?:\r\n|[{VERTICAL}])")),
+            'b' if self.flags.has_unicode_classes => Token::Other(r"(?:(?<=\w)(?!\w)|(?<!\w)(?=\w))".into()),
+            'B' if self.flags.has_unicode_classes => Token::Other(r"(?:(?<=\w)(?=\w)|(?<!\w)(?!\w))".into()),
+            'A' | 'B' | 'G' | 'Z' | 'b' | 'k' | 'z' | '1'..='9' => Token::Other(format!("\\{c}")),
+            'a'..='z' | 'A'..='Z' => {
+                Token::Class(self.class(&c.to_ascii_lowercase().to_string(), c.is_ascii_uppercase())?)
+            }
+            _ => Token::Literal(c),
+        })
+    }
+
+    fn class(&self, name: &str, is_negated: bool) -> Option<String> {
+        let (_, ascii, unicode) = CLASSES.iter().find(|(known, ..)| *known == name)?;
+        let content = if self.flags.has_unicode_classes { unicode } else { ascii };
+        Some(format!("[{}{content}]", if is_negated { "^" } else { "" }))
+    }
+
+    fn take(&mut self) -> Option<char> {
+        self.take_bytes(self.rest.chars().next()?.len_utf8())?.chars().next()
+    }
+
+    fn take_bytes(&mut self, count: usize) -> Option<&'p str> {
+        let taken;
+        (taken, self.rest) = self.rest.split_at_checked(count)?;
+        Some(taken)
+    }
+
+    fn take_until(&mut self, end: char) -> Option<&'p str> {
+        let taken;
+        (taken, self.rest) = self.rest.split_once(end)?;
+        Some(taken)
+    }
+
+    fn skip(&mut self, prefix: &str) -> bool {
+        self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn push(&mut self, text: &str) {
+        self.output.text.push_str(text);
+    }
+
+    fn push_literal(&mut self, c: char) {
+        match c.is_ascii_alphabetic() || !c.is_ascii() {
+            true => self.output.text.push(c),
+            false => self.push(&format!("\\x{:02X}", u32::from(c))),
+        }
+    }
 }
 
-/// Whether the pattern sets a flag inline, as in `(?s)` and `(?s:…)`.
-fn sets_flag(pattern: &str, flag: char) -> bool {
-    pattern.split("(?").skip(1).any(|group| {
-        let flags = group.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or("");
-        flags.contains(flag) && group[flags.len()..].starts_with([')', ':', '-'])
-    })
+/// A Unicode property, such as `\p{Lu}` or `\P{IsLatin}`.
+fn property(letter: char, name: &str) -> Option<String> {
+    let name = name.strip_prefix("Is").unwrap_or(name);
+    (!name.starts_with('^')).then(|| format!("[{}\\p{{{name}}}]", if letter == 'P' { "^" } else { "" }))
 }
 
 /// Whether the text starts with `n}`, `n,}` or `n,m}`.
@@ -86,95 +275,4 @@ fn is_repetition(rest: &str) -> bool {
     let bounds = rest.split_once('}').map_or("", |(bounds, _)| bounds);
     let (least, most) = bounds.split_once(',').unwrap_or((bounds, ""));
     !least.is_empty() && least.bytes().chain(most.bytes()).all(|byte| byte.is_ascii_digit())
-}
-
-fn escape<'r>(rest: &'r str, in_class: bool, comments: bool, output: &mut String) -> Option<&'r str> {
-    let c = rest.chars().next()?;
-    let after = &rest[c.len_utf8()..];
-    let class = match c {
-        'd' | 'D' => Some("0-9"),
-        'w' | 'W' => Some("a-zA-Z_0-9"),
-        's' | 'S' => Some(" \\t\\n\\x0B\\f\\r"),
-        'h' | 'H' => Some(" \\t\\xA0\\u{1680}\\u{180e}\\u{2000}-\\u{200a}\\u{202f}\\u{205f}\\u{3000}"),
-        _ => None,
-    };
-    if let Some(class) = class {
-        // In comment mode a literal blank is ignored.
-        let class = if comments { class.replace(' ', "\\x20") } else { class.to_string() };
-        push_class(output, &class, c.is_ascii_uppercase(), in_class);
-        return Some(after);
-    }
-    match c {
-        'p' | 'P' => named_class(after, c == 'P', in_class, output),
-        'Q' => {
-            let (literal, tail) = after.split_once("\\E").unwrap_or((after, ""));
-            for c in literal.chars() {
-                push_literal(output, c);
-            }
-            Some(tail)
-        }
-        'R' if !in_class => {
-            output.push_str("(?:\\r\\n|[\\n\\x0B\\f\\r\\u{85}\\u{2028}\\u{2029}])");
-            Some(after)
-        }
-        'Z' if !in_class => {
-            output.push_str("(?=\\n?\\z)");
-            Some(after)
-        }
-        'e' => {
-            output.push_str("\\x1B");
-            Some(after)
-        }
-        'u' if after.len() >= 4 && after.bytes().take(4).all(|b| b.is_ascii_hexdigit()) => {
-            output.push_str(&format!("\\x{{{}}}", &after[..4]));
-            Some(&after[4..])
-        }
-        'A' | 'B' | 'G' | 'b' | 'z' | 't' | 'n' | 'r' | 'f' | 'a' | 'x' | 'k' | '0'..='9' => {
-            output.extend(['\\', c]);
-            Some(after)
-        }
-        'v' => {
-            push_class(output, "\\n\\x0B\\f\\r\\u{85}\\u{2028}\\u{2029}", false, in_class);
-            Some(after)
-        }
-        letter if letter.is_ascii_alphabetic() => None,
-        quoted => {
-            push_literal(output, quoted);
-            Some(after)
-        }
-    }
-}
-
-fn push_literal(output: &mut String, c: char) {
-    // For the parser, `\<` and `\>` are word boundaries.
-    if c.is_ascii() && !c.is_ascii_alphanumeric() && !matches!(c, '<' | '>') {
-        output.push('\\');
-    }
-    output.push(c);
-}
-
-fn push_class(output: &mut String, class: &str, negated: bool, in_class: bool) {
-    if in_class && !negated {
-        output.push_str(class);
-    } else {
-        output.push_str(if negated { "[^" } else { "[" });
-        output.push_str(class);
-        output.push(']');
-    }
-}
-
-fn named_class<'r>(rest: &'r str, negated: bool, in_class: bool, output: &mut String) -> Option<&'r str> {
-    let Some(body) = rest.strip_prefix('{') else {
-        output.push_str(if negated { "\\P" } else { "\\p" });
-        return Some(rest);
-    };
-    let (name, tail) = body.split_once('}')?;
-    match NAMED.iter().find(|(known, _)| *known == name) {
-        Some((_, class)) => push_class(output, class, negated, in_class),
-        None => {
-            let name = name.strip_prefix("Is").unwrap_or(name);
-            output.push_str(&format!("\\{}{{{name}}}", if negated { 'P' } else { 'p' }));
-        }
-    }
-    Some(tail)
 }

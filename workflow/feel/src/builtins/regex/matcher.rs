@@ -4,7 +4,8 @@
 //! most once per position, so that a search takes linear time in the length of the text, apart from lookaround and
 //! atomic groups.
 
-use super::compile::{Instruction, Nested, Pattern};
+use super::class::Folding;
+use super::compile::{Instruction, Nested, Pattern, is_accent};
 use crate::budget;
 use crate::builtins::BuiltinError;
 use crate::limits::REGEX_BACKTRACK_MAX;
@@ -148,7 +149,9 @@ impl<'m> Matcher<'m> {
                 Instruction::Class(class) => {
                     self.char_at(at).filter(|c| pattern.classes[class as usize].contains(*c)).map(past)
                 }
-                Instruction::Any { newline } => self.char_at(at).filter(|c| newline || *c != '\n').map(past),
+                Instruction::Any { newline } => {
+                    self.char_at(at).filter(|c| newline || !is_line_terminator(*c)).map(past)
+                }
                 Instruction::Assert(assertion) => self.holds(assertion, at).then_some(at),
                 Instruction::SearchStart => self.from.filter(|from| *from == at),
                 Instruction::Split { index, .. } if remembers && self.visit(at, index) => None,
@@ -170,12 +173,13 @@ impl<'m> Matcher<'m> {
                     next = if self.slots[slot as usize] as usize == at { exit } else { next };
                     Some(at)
                 }
-                Instruction::Backreference { group, ignores_case } => self.repeated(group, ignores_case, at),
+                Instruction::Backreference { group, folding } => self.repeated(group, folding, at),
                 Instruction::Back(count) => {
                     budget::charge(2 * at.min(count as usize));
                     let starts = self.text[..at].char_indices().rev().map(|(start, _)| start);
                     std::iter::once(at).chain(starts).nth(count as usize)
                 }
+                Instruction::At(slot) => (self.slots[slot as usize] as usize == at).then_some(at),
                 Instruction::Nested { kind, next: after } => {
                     let body = std::mem::replace(&mut next, after);
                     self.nested(kind, body, at)?
@@ -233,7 +237,7 @@ impl<'m> Matcher<'m> {
     }
 
     /// The end of a repetition of the text that a group has matched.
-    fn repeated(&self, group: u32, ignores_case: bool, at: usize) -> Option<usize> {
+    fn repeated(&self, group: u32, folding: Folding, at: usize) -> Option<usize> {
         let earlier = &self.text[Captures(&self.slots).get(group as usize)?];
         let here = self.text.get(at..at + earlier.len())?;
         budget::charge(earlier.len() / 8);
@@ -241,35 +245,48 @@ impl<'m> Matcher<'m> {
             budget::charge(60);
             a.to_lowercase().eq(b.to_lowercase())
         };
-        let is_same = here == earlier || (ignores_case && here.chars().zip(earlier.chars()).all(same_letter));
+        let is_same = match folding {
+            Folding::None => here == earlier,
+            Folding::Ascii => here.eq_ignore_ascii_case(earlier),
+            Folding::Unicode => here == earlier || here.chars().zip(earlier.chars()).all(same_letter),
+        };
         is_same.then_some(at + earlier.len())
     }
 
     fn holds(&self, assertion: Assertion, at: usize) -> bool {
         budget::charge(INSTRUCTION_COST);
         let (before, after) = (self.text[..at].chars().next_back(), self.char_at(at));
-        let is_word = |c: Option<char>| match c {
-            Some(c) if !c.is_ascii() => {
-                budget::charge(40);
-                regex_syntax::is_word_character(c)
-            }
-            c => c.is_some_and(|c| c.is_ascii_alphanumeric() || c == '_'),
-        };
         // As in Java, CRLF is one line terminator, and no line starts at the end of the text.
-        let is_line_edge = |c: Option<char>| {
-            c.is_none_or(|c| matches!(c, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}'))
-                && (before, after) != (Some('\r'), Some('\n'))
-        };
+        let is_line_edge =
+            |c: Option<char>| c.is_none_or(is_line_terminator) && (before, after) != (Some('\r'), Some('\n'));
+        let is_boundary = || self.ends_word(at) != self.after(at).is_some_and(|end| self.ends_word(end));
         match assertion {
             Assertion::StartText => before.is_none(),
             Assertion::EndText => after.is_none(),
+            Assertion::EndTextIgnoreTrailingNewlines { .. } => {
+                let rest = &self.text[at..];
+                is_line_edge(after) && (rest == "\r\n" || rest.chars().nth(1).is_none())
+            }
             Assertion::StartLine { .. } => after.is_some() && is_line_edge(before),
             Assertion::EndLine { .. } => is_line_edge(after),
-            Assertion::WordBoundary => is_word(before) != is_word(after),
-            Assertion::NotWordBoundary => is_word(before) == is_word(after),
+            Assertion::WordBoundary => is_boundary(),
+            Assertion::NotWordBoundary => !is_boundary(),
             _ => unreachable!("the compiler refuses other assertions"),
         }
     }
+
+    /// Whether the character before a position is one of `\w`, or an accent on a letter or digit.
+    fn ends_word(&self, end: usize) -> bool {
+        let mut before = self.text[..end].chars().rev();
+        match before.next() {
+            Some(c) if is_accent(c) => before.find(|c| !is_accent(*c)).is_some_and(char::is_alphanumeric),
+            c => c.is_some_and(|c| c.is_ascii_alphanumeric() || c == '_'),
+        }
+    }
+}
+
+pub(super) fn is_line_terminator(c: char) -> bool {
+    matches!(c, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}')
 }
 
 /// Makes room for more items and accounts for the memory.

@@ -32,7 +32,6 @@ pub(crate) struct RegexCache {
 struct Entry {
     source: String,
     flags: String,
-    line_ends: bool,
     /// `None` for an invalid pattern.
     pattern: Option<Rc<Pattern>>,
     /// The cost of compiling, and the last period of the budget in which it was charged.
@@ -41,16 +40,15 @@ struct Entry {
 }
 
 impl RegexCache {
-    /// Returns the compiled pattern for an input, or `None` if it is invalid.
-    pub(super) fn get(&mut self, source: &str, flags: &str, input: &str) -> Option<Rc<Pattern>> {
+    /// Returns the compiled pattern, or `None` if it is invalid.
+    pub(super) fn get(&mut self, source: &str, flags: &str) -> Option<Rc<Pattern>> {
         if source.len() > PATTERN_BYTES_MAX {
             return None;
         }
         // The cost is that of a full cache, whatever it contains.
         budget::charge(REGEX_CACHE_MAX * (2 + source.len() / 16));
         let flags: String = ['s', 'm', 'i', 'x'].iter().filter(|flag| flags.contains(**flag)).collect();
-        let line_ends = dialect::has_line_ends(input);
-        let is_same = |it: &Entry| it.source == source && it.flags == flags && it.line_ends == line_ends;
+        let is_same = |it: &Entry| it.source == source && it.flags == flags;
         let period = budget::period();
         let entry = match self.entries.iter().rposition(is_same) {
             Some(at) => {
@@ -61,8 +59,8 @@ impl RegexCache {
                 Entry { period, ..entry }
             }
             None => {
-                let (pattern, cost) = budget::measured(|| compile(source, &flags, line_ends));
-                Entry { source: source.to_owned(), flags, line_ends, pattern, cost, period }
+                let (pattern, cost) = budget::measured(|| compile(source, &flags));
+                Entry { source: source.to_owned(), flags, pattern, cost, period }
             }
         };
         if self.entries.len() >= REGEX_CACHE_MAX {
@@ -74,12 +72,11 @@ impl RegexCache {
     }
 }
 
-fn compile(source: &str, flags: &str, line_ends: bool) -> Option<Rc<Pattern>> {
+fn compile(source: &str, flags: &str) -> Option<Rc<Pattern>> {
     budget::charge(source.len() * PATTERN_BYTE_COST);
-    let translated = dialect::translate(source, flags, line_ends)?;
-    let text = if flags.is_empty() { translated } else { format!("(?{flags}){translated}") };
+    let dialect::Translation { text, folds_unicode } = dialect::translate(&format!("(?{flags}){source}"))?;
     budget::charge((text.len() + 10) * PATTERN_BYTE_COST);
-    Pattern::new(&text).map(Rc::new)
+    Pattern::new(&text, folds_unicode).map(Rc::new)
 }
 
 #[cfg(test)]
