@@ -1,5 +1,6 @@
 //! Work that has to wait for spilled rows (`spill/`) or for a compilation (`compiler.rs`).
 
+use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
 use tidemill_engine::state::State;
@@ -23,10 +24,14 @@ pub(crate) enum Missing {
 }
 
 impl Partition {
-    /// The reason why the engine has abandoned the last entry, unless it was preempted.
+    /// The reason why the engine has abandoned the last entry, unless it was preempted. An unreadable model stops the broker.
     pub(crate) fn take_missing(&mut self) -> Option<Missing> {
         let (rows, model) = (self.state.engine.take_missing(), self.state.engine.take_missing_model());
-        model.map(Missing::Model).or((!rows.is_empty()).then_some(Missing::Rows(rows)))
+        if let Some(failure) = model.as_ref().and_then(|model| model.failure.as_ref()) {
+            let reason = format!("partition {}: {failure}", self.id);
+            self.consensus.schedule_exit(Fatal::new(ExitCode::Replay, reason));
+        }
+        model.map(|model| Missing::Model(model.key)).or((!rows.is_empty()).then_some(Missing::Rows(rows)))
     }
 
     fn wait(&mut self, number: u64, missing: Missing) {

@@ -49,7 +49,7 @@ mod work_limits;
 
 pub use command::{Command, Processed};
 pub use config::{EngineConfig, Overrides};
-pub use definition::{CompiledModel, ModelSource};
+pub use definition::{CompiledModel, MissingModel, ModelSource};
 pub use deployment::ParsedDeployment;
 pub use effects::{Effect, Effects, SendFrame};
 pub use engine::{

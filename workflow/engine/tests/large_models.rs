@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use tidemill_engine::limits::INLINE_MODEL_BYTES;
-use tidemill_engine::{Command, MemoryLimits};
+use tidemill_engine::{ApplyError, Command, Engine, MemoryLimits};
 use tidemill_feel::limits::EVALUATION_BYTES_MAX;
 use tidemill_record::{RecordView, RejectionType};
 
@@ -72,4 +72,21 @@ fn a_resent_deployment_does_not_wait_for_the_compiler() {
     assert!(waits(&mut cluster));
     cluster.deliver();
     assert!(!waits(&mut cluster));
+}
+
+#[test]
+fn an_entry_that_needs_an_unreadable_model_is_an_error() {
+    let mut harness = Harness::new();
+    deploy(&mut harness, 1, "name='original'");
+    harness.create("p", json!({}));
+    let mut engine = Engine::new(harness.config.clone());
+    let error = harness.log.iter().find_map(|entry| {
+        let mut bytes = entry.bytes.clone();
+        while let Some(at) = bytes.windows(8).position(|word| word == b"original") {
+            bytes[at] = b'&';
+        }
+        engine.apply(entry.index, &bytes).err()
+    });
+    let Some(ApplyError::UnreadableModel(reason)) = error else { panic!("{error:?}") };
+    assert!(reason.contains("version 1 of the process 'p'") && reason.contains("p.bpmn"), "{reason}");
 }

@@ -3,11 +3,15 @@
 
 use std::path::{Path, PathBuf};
 
+use tidemill_core::exit::ExitCode;
 use tidemill_core::io::Token;
 use tidemill_core::io::sim::{FaultRates, SimDisk};
 use tidemill_core::random::Random;
 use tidemill_journal::{Identity, Journal, Options};
 use tidemill_partition::Partition;
+use tidemill_record::frame::encoded;
+use tidemill_record::value::{DeploymentResource, DeploymentValue, ProcessMetadata};
+use tidemill_record::{DeploymentIntent, ListBuffer, ValueType, compose_key};
 
 use super::snapshots::{WITH_SNAPSHOTS, compact_past, installed_count};
 use super::world::{NO_SNAPSHOTS, World};
@@ -364,7 +368,7 @@ fn alone_damage_ends_the_start() {
     let block = &all[all.len() / 2];
     damage(&disk, block, 0, block);
     let fatal = world.try_start(0).expect_err("the log is corrupt");
-    assert_eq!(fatal.code, tidemill_core::exit::ExitCode::Damage);
+    assert_eq!(fatal.code, ExitCode::Damage);
     let (first, last) = block.indices;
     assert!(fatal.reason.contains(&format!("entries {first}..={last}")), "{fatal}");
     assert_eq!(blocks(&disk).len(), all.len(), "nothing was changed");
@@ -383,10 +387,33 @@ fn a_failing_read_is_not_told_as_damage() {
     let node = (0..3).find(waits).expect("the stored commit index lags");
     let disk = world.replicas[node].disk.clone();
     disk.set_rates(FaultRates { read_error: 1_000_000, ..FaultRates::default() });
-    assert_exits(&mut world, node, tidemill_core::exit::ExitCode::IoFailure);
+    assert_exits(&mut world, node, ExitCode::IoFailure);
     disk.set_rates(FaultRates::default());
     assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is intact");
     world.start(node);
     assert_eq!(partition(&world, node).corrupt_range_count(), 0);
     check_acknowledged(&mut world);
+}
+
+/// Another release has accepted the model. If the command were rejected instead, that release could not repeat it.
+#[test]
+fn an_unreadable_model_stops_the_broker_and_leaves_the_log_unchanged() {
+    let mut world = World::new(1, 1);
+    world.heal();
+    let (mut resources, mut processes) = (ListBuffer::default(), ListBuffer::default());
+    resources.push(&DeploymentResource { resource_name: "p.bpmn", resource: b"<definitions" });
+    processes.push(&ProcessMetadata {
+        bpmn_process_id: "p",
+        version: 1,
+        process_definition_key: compose_key(2, 2),
+        resource_name: "p.bpmn",
+        ..ProcessMetadata::default()
+    });
+    let (resources, processes_metadata) = (resources.as_list(), processes.as_list());
+    let value = encoded(&DeploymentValue { resources, processes_metadata, ..DeploymentValue::default() });
+    let last_index = |world: &World| super::cold_rows::partition(world, 0).journal().last_index();
+    let before = last_index(&world);
+    world.command(0, ValueType::Deployment, DeploymentIntent::Create.into(), compose_key(2, 1), &value, -1);
+    assert_eq!(last_index(&world), before);
+    assert_exits(&mut world, 0, ExitCode::Replay);
 }

@@ -15,11 +15,13 @@ use crate::deployment::ParsedDeployment;
 use crate::limits::{COMPILED_BYTES, STEPS_PER_COMPILED_BYTE};
 use crate::state::State;
 
-/// The payload with which work unwinds if it needs a large model that is not compiled (`engine/compilation.rs`).
-#[derive(Clone, Copy, Debug)]
+/// The payload with which work unwinds if it needs a model that is not compiled (`engine/compilation.rs`).
+#[derive(Clone, Debug)]
 pub struct MissingModel {
     /// The key of the process definition or decision requirements.
     pub key: i64,
+    /// The reason why this release cannot compile the model. `None` if it is only too large to be compiled at once.
+    pub failure: Option<String>,
 }
 
 /// A copy of a deployed resource, to be compiled on another thread.
@@ -139,7 +141,7 @@ impl Definitions {
 
     fn defer_if_large(&self, key: i64, resource: &[u8]) {
         if resource.len() > self.inline_bytes_max {
-            resume_unwind(Box::new(MissingModel { key }));
+            resume_unwind(Box::new(MissingModel { key, failure: None }));
         }
     }
 
@@ -186,10 +188,7 @@ impl Definitions {
             }
             _ => {
                 self.defer_if_large(key, row.resource);
-                announce_compilation(row.resource);
-                read_deployed_bpmn(row.resource_name, row.resource)
-                    .unwrap_or_else(|_| panic!("process {key} was checked when it was deployed"))
-                    .processes
+                read_processes(key, row)
             }
         };
         let at = position(&processes).unwrap_or_else(|| panic!("the resource of process {key} holds it"));
@@ -248,7 +247,23 @@ impl Definitions {
     }
 }
 
-pub(super) fn announce_compilation(resource: &[u8]) {
+/// The processes in the resource of a definition. If another release has deployed a resource that this one cannot read,
+/// the work unwinds with [`MissingModel`]. A panic would ban an instance that the other release can still run.
+pub(super) fn read_processes(key: i64, row: &ProcessValue<'_>) -> Vec<Process> {
+    announce_compilation(row.resource);
+    let file = read_deployed_bpmn(row.resource_name, row.resource).unwrap_or_else(|violations| {
+        let (id, version, name) = (row.bpmn_process_id, row.version, row.resource_name);
+        let failure = format!(
+            "this release cannot read version {version} of the process '{id}' (key {key}, resource '{name}'): {}; \
+             start the release that deployed it, and report a bug",
+            violations.first().map_or("", |violation| &violation.message)
+        );
+        resume_unwind(Box::new(MissingModel { key, failure: Some(failure) }))
+    });
+    file.processes
+}
+
+fn announce_compilation(resource: &[u8]) {
     budget::announce(resource.len() * STEPS_PER_COMPILED_BYTE * budget::STEP);
 }
 

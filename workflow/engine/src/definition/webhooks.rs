@@ -4,11 +4,10 @@
 use std::collections::HashMap;
 
 use tidemill_feel::budget;
-use tidemill_model::read_deployed_bpmn;
 use tidemill_model::webhook::{self, Declaration};
 use tidemill_record::value::{ProcessValue, Value};
 
-use super::definitions::{Definitions, announce_compilation};
+use super::definitions::{Definitions, read_processes};
 use crate::limits::SEARCHED_PER_COMPILED_BYTE;
 use crate::state::State;
 use crate::table::AnyTable;
@@ -101,10 +100,8 @@ impl Candidate {
             self.declarations = Some(webhook::declarations(&definition.process));
             return process.resource.len();
         }
-        announce_compilation(process.resource);
-        let file = read_deployed_bpmn(process.resource_name, process.resource)
-            .unwrap_or_else(|_| panic!("process {} was checked when it was deployed", self.key));
-        let own = file.processes.iter().find(|it| *it.id == *self.process_id);
+        let processes = read_processes(self.key, &process);
+        let own = processes.iter().find(|it| *it.id == *self.process_id);
         self.declarations = Some(own.map(webhook::declarations).unwrap_or_default());
         process.resource.len()
     }

@@ -14,7 +14,7 @@ use tidemill_record::{DeploymentIntent, ValueType};
 
 use super::Engine;
 use crate::command::Command;
-use crate::definition::{CompiledModel, ModelSource};
+use crate::definition::{CompiledModel, MissingModel, ModelSource};
 use crate::deployment::{ParsedDeployment, read_all, read_distributed};
 use crate::processor::deployment_create::{is_distributed, is_known};
 
@@ -26,8 +26,8 @@ impl Engine {
             if defers { self.config.inline_model_bytes_max } else { usize::MAX };
     }
 
-    /// The key of the model because of which the last entry was abandoned.
-    pub fn take_missing_model(&mut self) -> Option<i64> {
+    /// The model because of which the last entry was abandoned.
+    pub fn take_missing_model(&mut self) -> Option<MissingModel> {
         self.missing_model.take()
     }
 

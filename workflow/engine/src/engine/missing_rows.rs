@@ -119,7 +119,7 @@ impl Engine {
     ) -> Processed {
         self.roll_back_entry(savepoint, effects);
         self.definitions.remove_since(savepoint.definition_count);
-        self.missing_model = cause.downcast_ref::<MissingModel>().map(|model| model.key);
+        self.missing_model = cause.downcast_ref::<MissingModel>().cloned();
         match (cause.downcast_ref::<MissingRows>(), savepoint.resumed) {
             _ if self.missing_model.is_some() => {}
             (Some(missing), resumed) => self.missing = self.rows_for_entry(missing, resumed, out.bytes()),

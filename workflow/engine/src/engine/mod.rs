@@ -55,7 +55,7 @@ use crate::buffers::Buffers;
 use crate::command::{Command, Processed};
 use crate::config::{EngineConfig, Overrides};
 use crate::context::FollowUp;
-use crate::definition::Definitions;
+use crate::definition::{Definitions, MissingModel};
 use crate::document_order::DocumentOrder;
 use crate::effects::Effects;
 use crate::input_collections::InputCollectionCache;
@@ -107,6 +107,9 @@ pub enum ApplyError {
     /// The large model with this key has to be compiled first. The state is unchanged.
     #[error("model {0} is not compiled")]
     MissingModel(i64),
+    /// This release cannot read a model that the entry needs. The state is unchanged.
+    #[error("{0}")]
+    UnreadableModel(String),
 }
 
 /// The engine of one partition.
@@ -183,7 +186,7 @@ pub struct Engine {
     /// The cold rows that the last entry has missed.
     missing: Vec<WantedRows>,
     /// The key of the large model that the last entry needed.
-    missing_model: Option<i64>,
+    missing_model: Option<MissingModel>,
 }
 
 impl Engine {

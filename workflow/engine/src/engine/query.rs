@@ -67,7 +67,7 @@ impl QueryResult {
 /// Why a query has no result.
 #[derive(Debug, Error)]
 pub enum QueryError {
-    /// A bug in the engine, or corrupt rows.
+    /// A bug in the engine, corrupt rows, or a model that this release cannot read.
     #[error("reading the state failed: {0}")]
     Failed(String),
     /// These spilled rows must be loaded first.
@@ -90,7 +90,9 @@ impl Engine {
             Err(panic) => {
                 Err(match (panic.downcast_ref::<MissingRows>(), panic.downcast_ref::<MissingModel>()) {
                     (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, frame)),
-                    (_, Some(model)) => QueryError::MissingModel(model.key),
+                    (_, Some(MissingModel { key, failure })) => {
+                        failure.clone().map_or(QueryError::MissingModel(*key), QueryError::Failed)
+                    }
                     _ => QueryError::Failed(panic_message(panic.as_ref())),
                 })
             }

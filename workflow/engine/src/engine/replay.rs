@@ -35,7 +35,8 @@ impl Engine {
         Err(match panic.downcast_ref::<MissingRows>() {
             Some(missing) => ApplyError::Missing(self.rows_for_replay(missing, bytes)),
             None => {
-                ApplyError::MissingModel(panic.downcast_ref::<MissingModel>().expect("checked above").key)
+                let MissingModel { key, failure } = *panic.downcast().expect("checked above");
+                failure.map_or(ApplyError::MissingModel(key), ApplyError::UnreadableModel)
             }
         })
     }

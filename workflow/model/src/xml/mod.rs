@@ -239,10 +239,39 @@ fn is_xml_char(c: char) -> bool {
 mod tests {
     use super::*;
 
-    /// Deployed models are parsed again at each start, so the parser must accept whatever a release has accepted.
+    /// Deployed models are parsed again at each start, so the parser must accept whatever a release has accepted, even
+    /// if it is not well-formed. If a count changes with a new version of the library, compare the documents.
     #[test]
-    fn a_namespace_can_be_declared_twice() {
-        assert!(parse(br#"<a xmlns="u" xmlns="u" xmlns:b="v" xmlns:b="v"/>"#).is_ok());
+    fn the_parser_accepts_the_same_edits_as_release_0_5() {
+        const TEXT: &str = r#"<?xml version="1.0" encoding="UTF-8" standalone="no"?><!--c--><?p i?>
+<a xmlns="u" xmlns:b="v" b:c='&lt;' xml:lang="en"><b:d e="&#65;"/>t&amp;&#x41;<![CDATA[x]]><f></f></a> "#;
+        let words = [
+            " xmlns='u'",
+            " xmlns=''",
+            " xmlns:b='v'",
+            " xmlns:b=''",
+            " xmlns:xml='v'",
+            " b:c=''",
+            " z:e=''",
+            "--",
+            "]]>",
+        ];
+        let characters =
+            (0..=255_u8).map(char::from).chain(['\u{2028}', '\u{FEFF}', '\u{FFFE}']).map(String::from);
+        let spans = |length_max: usize| {
+            (0..=TEXT.len())
+                .flat_map(move |from| (from..=TEXT.len().min(from + length_max)).map(move |to| (from, to)))
+        };
+        let accepts = |(from, to): (usize, usize), middle: &str| {
+            parse([&TEXT[..from], middle, &TEXT[to..]].concat().as_bytes()).is_ok()
+        };
+        let inserted = characters.chain(words.map(String::from));
+        let counts = [
+            inserted.map(|text| spans(0).filter(|span| accepts(*span, &text)).count()).sum(),
+            spans(20).filter(|span| accepts(*span, "")).count(),
+            spans(20).filter(|span| accepts(*span, &TEXT[span.0..span.1].repeat(2))).count(),
+        ];
+        assert_eq!(counts, [24_415, 1_399, 1_620], "insertions, deletions and repetitions");
     }
 
     #[test]
