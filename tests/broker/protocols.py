@@ -5,12 +5,14 @@ Usage: python -m tests.broker.protocols [WORD...]. Needs curl, nginx and openssl
 
 import contextlib
 import functools
+import http.client
 import json
 import os
 import pathlib
 import pty
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -20,7 +22,9 @@ from h2.connection import H2Connection
 from h2.events import StreamEnded
 
 from tests.harness import (
+    Authority,
     Broker,
+    Skipped,
     Suite,
     curl,
     eventually,
@@ -30,6 +34,7 @@ from tests.harness import (
     is_listening,
     require,
     same,
+    temporary_directory,
 )
 from tests.harness.rpc import SERVICE, Client, protocol
 
@@ -138,6 +143,25 @@ def problems():
             same((new.status, new.body["status"], new.body["instance"]), (old[0].status, old[0].status, path.split("?")[0]))
             same(new.body["detail"], old[0].text.strip() if released == "text/plain" else old[0].body["message"])
             same(new.headers["tidemill-reason"], old[0].headers["tidemill-reason"])
+
+
+@suite.check("each supported type of key works, with the post-quantum key exchange")
+def supported_keys():
+    if ssl.OPENSSL_VERSION_INFO < (3, 5):
+        raise Skipped("needs a Python with OpenSSL 3.5")
+    curves = [("ec", "-pkeyopt", f"ec_paramgen_curve:P-{bits}") for bits in (256, 384, 521)]
+    # Generating 8192 bits can take a minute.
+    for key_type in [*curves, ("ed25519",), ("rsa:2048",), ("rsa:4608",)]:
+        with temporary_directory() as directory:
+            authority = Authority(directory, "authority", key_type)
+            pem, key = authority.sign("broker", "127.0.0.1", "IP")
+            for file in (pem, key):
+                file.write_text(file.read_text(), encoding="utf-8-sig", newline="\r\n")
+            broker = Broker(partitions=1, flags=["--tls-cert", pem, "--tls-key", key])
+            broker.tls = ssl.create_default_context(cafile=authority.pem)
+            with broker, contextlib.closing(http.client.HTTPSConnection(broker.rest, context=broker.tls)) as connection:
+                connection.request("GET", "/v2/topology")
+                same((connection.sock.group(), connection.getresponse().status), ("X25519MLKEM768", 200))
 
 
 @suite.check("an unsupported key is reported with the name of its file")

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use tidemill_core::address::BrokerAddress;
 use tidemill_outbound::{ClientTls, Trust};
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
@@ -11,12 +10,11 @@ use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 use super::Login;
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))
+    tidemill_net::tls::read_pem(path).map_err(|error| error.to_string())
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    all.map_err(|error| format!("{}: {error}", path.display()))
+    tidemill_net::tls::read_certificates(path).map_err(|error| error.to_string())
 }
 
 impl Login {
