@@ -407,6 +407,8 @@ fn an_unreadable_model_stops_the_broker_and_leaves_the_log_unchanged() {
         version: 1,
         process_definition_key: compose_key(2, 2),
         resource_name: "p.bpmn",
+        // The MD5 of the resource.
+        checksum: &0x99f1408d_4eb392f1_725c4ed2_360f75af_u128.to_be_bytes(),
         ..ProcessMetadata::default()
     });
     let (resources, processes_metadata) = (resources.as_list(), processes.as_list());

@@ -152,6 +152,8 @@ impl<'p> Translator<'p> {
                     self.push("&&");
                 }
                 Token::Plain(start) | Token::Literal(start) => {
+                    // Java has no classes such as `[:alpha:]`. A second colon keeps the parser from seeing one.
+                    self.push(if start == ':' { ":" } else { "" });
                     self.push_literal(start);
                     // Any other hyphen stands for itself, as in `[\s-_]`.
                     if !self.is_quoted
