@@ -259,3 +259,11 @@ test("the address of the audit page says what is asked", async () => {
   assert.deepEqual(sort, [{ field: "timestamp", order: "DESC" }]);
   assert.deepEqual(asked({ key: "ann" }).filter, { $or: [{ entityKey: "ann" }] });
 });
+
+test("the expressions of deployed forms give the values of release 0.5", async () => {
+  const { FeelExpressionLanguage } = await load("@bpmn-io/form-js-viewer");
+  const evaluate = (text) => JSON.parse(JSON.stringify(new FeelExpressionLanguage().evaluate(text, { from: "2027-01-01", to: "2027-01-04" })));
+  assert.equal(evaluate('=(date(to) - date(from)) / duration("P1D")'), 3);
+  assert.equal(evaluate('=date(from) + duration("P2W")'), "2027-01-15T00:00:00.000Z");
+  assert.equal(evaluate('=date(from) < date and time("2027-02-01T08:00:00Z")'), true);
+});

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-BGZS2JZX.js";import"./part-chunk-EFJP6MW2.js";import"./part-chunk-S2K46VHV.js";import"./part-chunk-QEOZZLNS.js";import"./part-chunk-HXJ3I6VM.js";import"./part-chunk-GKKG4PTP.js";import"./part-chunk-36WHZQNH.js";export{b as Decisions,a as Evaluations};

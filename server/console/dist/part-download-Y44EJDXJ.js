@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./part-chunk-OZJVY4HU.js";import"./part-chunk-GKKG4PTP.js";import"./part-chunk-36WHZQNH.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

@@ -1,1 +1,0 @@
-import{b as a,c as b}from"./part-chunk-3SBM5H5V.js";import"./part-chunk-KNPGQJJQ.js";import"./part-chunk-BXBS4LOL.js";import"./part-chunk-QEOZZLNS.js";import"./part-chunk-HXJ3I6VM.js";import"./part-chunk-RDW7GCTF.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-GKKG4PTP.js";import"./part-chunk-36WHZQNH.js";export{a as JobRows,b as Jobs};

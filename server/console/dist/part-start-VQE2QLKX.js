@@ -1,1 +1,0 @@
-import{a}from"./part-chunk-K7D5VCX6.js";import"./part-chunk-WFTKPMZP.js";import"./part-chunk-WTWIHQ7U.js";import"./part-chunk-XRU3WVSJ.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-BXBS4LOL.js";import"./part-chunk-HXJ3I6VM.js";import"./part-chunk-GKKG4PTP.js";import"./part-chunk-36WHZQNH.js";export{a as StartEditor};
