@@ -21,7 +21,7 @@ pub(super) enum Instruction {
     },
     Assert(Assertion),
     /// `\G`.
-    SearchStart,
+    PreviousEnd,
     /// Continues at `first`, and at `second` if that fails. `index` numbers the splits.
     Split {
         first: u32,
@@ -139,7 +139,7 @@ impl Pattern {
                 Instruction::Char(c) => first |= 1_u128.checked_shl(c.into()).unwrap_or(0),
                 Instruction::Class(class) => first |= self.classes[class as usize].ascii,
                 Instruction::Assert(Assertion::StartText) => {}
-                Instruction::Assert(_) | Instruction::SearchStart | Instruction::Save(_) => open.push(at + 1),
+                Instruction::Assert(_) | Instruction::PreviousEnd | Instruction::Save(_) => open.push(at + 1),
                 Instruction::Split { first, second, .. } => open.extend([first, second]),
                 Instruction::Jump(next)
                 | Instruction::Nested { kind: Nested::Look | Nested::NegativeLook, next } => {
@@ -215,7 +215,7 @@ impl Compiler {
                 | Assertion::WordBoundary
                 | Assertion::NotWordBoundary),
             ) => Instruction::Assert(*assertion),
-            Expr::ContinueFromPreviousMatchEnd => Instruction::SearchStart,
+            Expr::ContinueFromPreviousMatchEnd => Instruction::PreviousEnd,
             Expr::Group(inner) => {
                 let group = self.next_group;
                 self.next_group += 1;

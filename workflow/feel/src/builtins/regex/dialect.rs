@@ -77,7 +77,7 @@ impl<'p> Translator<'p> {
             match self.token()? {
                 Token::End => return Some(()),
                 Token::Plain('[') => self.brackets()?,
-                Token::Plain('{') if !is_repetition(self.rest) => return None,
+                Token::Plain('{') => self.repetition()?,
                 // Without the flag `m`, Java's `$` is `\Z`. With it, `\Z` adds nothing.
                 Token::Plain('$') => self.push(r"(?:$|\Z)"),
                 Token::Plain('(') => {
@@ -88,8 +88,8 @@ impl<'p> Translator<'p> {
                     self.flags = outer_flags.pop()?;
                     self.push(")");
                 }
+                Token::Literal(c) | Token::Plain(c @ '}') => self.push_literal(c),
                 Token::Plain(c) => self.output.text.push(c),
-                Token::Literal(c) => self.push_literal(c),
                 Token::Class(text) | Token::Other(text) => self.push(&text),
             }
         }
@@ -121,6 +121,17 @@ impl<'p> Translator<'p> {
         self.push(if opens_group { "(?:" } else { "" });
         self.push(&copied);
         Some(opens_group)
+    }
+
+    /// Copies `{n}`, `{n,}` or `{n,m}`. The parser would take other braces, and a second repetition, for text.
+    fn repetition(&mut self) -> Option<()> {
+        let mut bounds = self.take_until('}')?.to_owned();
+        bounds.retain(|c| c != ' ' || !self.flags.has_comments);
+        let (least, most) = bounds.split_once(',').unwrap_or((&bounds, ""));
+        let is_valid = !least.is_empty()
+            && least.bytes().chain(most.bytes()).all(|byte| byte.is_ascii_digit())
+            && !self.output.text.ends_with(['}', '*', '+', '?']);
+        is_valid.then(|| self.push(&format!("{{{bounds}}}")))
     }
 
     /// Translates a bracket expression, whose `[` has been read.
@@ -217,6 +228,10 @@ impl<'p> Translator<'p> {
                 let count = self.rest.chars().take(most).take_while(|c| c.is_digit(8)).count();
                 Token::Literal(code(self.take_bytes(count)?, 8)?)
             }
+            // A repetition does not divide CRLF into two line ends.
+            'R' if self.rest.starts_with(['{', '*', '+', '?']) => {
+                Token::Other(format!(r"(?>\r\n|[{VERTICAL}])"))
+            }
             'R' => Token::Other(format!(r"(?:\r\n|[{VERTICAL}])")),
             'b' if self.flags.has_unicode_classes => Token::Other(r"(?:(?<=\w)(?!\w)|(?<!\w)(?=\w))".into()),
             'B' if self.flags.has_unicode_classes => Token::Other(r"(?:(?<=\w)(?=\w)|(?<!\w)(?!\w))".into()),
@@ -270,11 +285,4 @@ impl<'p> Translator<'p> {
 fn property(letter: char, name: &str) -> Option<String> {
     let name = name.strip_prefix("Is").unwrap_or(name);
     (!name.starts_with('^')).then(|| format!("[{}\\p{{{name}}}]", if letter == 'P' { "^" } else { "" }))
-}
-
-/// Whether the text starts with `n}`, `n,}` or `n,m}`.
-fn is_repetition(rest: &str) -> bool {
-    let bounds = rest.split_once('}').map_or("", |(bounds, _)| bounds);
-    let (least, most) = bounds.split_once(',').unwrap_or((bounds, ""));
-    !least.is_empty() && least.bytes().chain(most.bytes()).all(|byte| byte.is_ascii_digit())
 }

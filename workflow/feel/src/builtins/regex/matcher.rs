@@ -28,6 +28,8 @@ pub(crate) struct Matcher<'m> {
     text: &'m str,
     /// The start of the next search; `None` after the last one.
     from: Option<usize>,
+    /// The position of `\G`.
+    previous_end: usize,
     slots: Vec<u32>,
     stack: Vec<Frame>,
     /// One bit for each split and each position from `visited_from` on.
@@ -62,7 +64,17 @@ impl<'m> Matcher<'m> {
     pub fn new(pattern: &'m Pattern, text: &'m str) -> Matcher<'m> {
         assert!(text.len() < UNSET as usize, "strings are far shorter than 4 GiB");
         let (slots, stack, visited) = (Vec::new(), Vec::new(), Vec::new());
-        Matcher { pattern, text, from: Some(0), slots, stack, visited, visited_from: 0, backtracks: 0 }
+        Matcher {
+            pattern,
+            text,
+            from: Some(0),
+            previous_end: 0,
+            slots,
+            stack,
+            visited,
+            visited_from: 0,
+            backtracks: 0,
+        }
     }
 
     /// The next match. After an empty match the search continues one character later.
@@ -82,6 +94,7 @@ impl<'m> Matcher<'m> {
             }
             if let Some(end) = self.run(0, start, !self.pattern.has_backreferences)? {
                 (self.slots[0], self.slots[1]) = (start as u32, end as u32);
+                self.previous_end = end;
                 self.from = if start < end { Some(end) } else { self.after(end) };
                 return Ok(Some(Captures(&self.slots[..2 * self.pattern.groups])));
             }
@@ -153,7 +166,7 @@ impl<'m> Matcher<'m> {
                     self.char_at(at).filter(|c| newline || !is_line_terminator(*c)).map(past)
                 }
                 Instruction::Assert(assertion) => self.holds(assertion, at).then_some(at),
-                Instruction::SearchStart => self.from.filter(|from| *from == at),
+                Instruction::PreviousEnd => (at == self.previous_end).then_some(at),
                 Instruction::Split { index, .. } if remembers && self.visit(at, index) => None,
                 Instruction::Split { first, second, .. } => {
                     self.push((second, at as u32));
