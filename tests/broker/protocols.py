@@ -155,9 +155,9 @@ def supported_keys():
         with temporary_directory() as directory:
             authority = Authority(directory, "authority", key_type)
             pem, key = authority.sign("broker", "127.0.0.1", "IP")
-            for file in (pem, key):
-                file.write_text(file.read_text(), encoding="utf-8-sig", newline="\r\n")
-            broker = Broker(partitions=1, flags=["--tls-cert", pem, "--tls-key", key])
+            # The concatenation of two files that were saved on Windows.
+            key.write_text(f"\ufeff{pem.read_text()}\ufeff{key.read_text()}", encoding="utf-8", newline="\r\n")
+            broker = Broker(partitions=1, flags=["--tls-cert", key, "--tls-key", key])
             broker.tls = ssl.create_default_context(cafile=authority.pem)
             with broker, contextlib.closing(http.client.HTTPSConnection(broker.rest, context=broker.tls)) as connection:
                 connection.request("GET", "/v2/topology")

@@ -1,6 +1,6 @@
 //! `tidemill cluster certificates`: creates a CA and the certificates for TLS between brokers.
 
-use std::fs::{self, DirBuilder, OpenOptions};
+use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -11,12 +11,11 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use serde_json::json;
 use tidemill_cluster::BROKER_COUNT_MAX;
 use tidemill_core::time::Clock;
 use tidemill_model::timer::units::Days;
+use tidemill_net::tls::{read_certificates, read_pem};
 
 use crate::files::failed;
 use crate::{CliError, output};
@@ -87,8 +86,7 @@ fn authority(directory: &Path, created: &mut Vec<String>) -> Result<Issuer<'stat
         return Ok(Issuer::new(parameters, key));
     }
     let key = read_key(&key_path)?;
-    let stored =
-        CertificateDer::from_pem_file(&certificate_path).map_err(failed("read", &certificate_path))?;
+    let stored = read_certificates(&certificate_path).map_err(CliError::other)?.remove(0);
     // Certificates would not verify if the stored CA had another name or key.
     let contains = |part: &[u8]| stored.windows(part.len()).any(|window| window == part);
     if !contains(key.public_key_raw()) || !contains(CA_NAME.as_bytes()) {
@@ -121,7 +119,7 @@ fn key_at(path: &Path, created: &mut Vec<String>) -> Result<KeyPair, CliError> {
 }
 
 fn read_key(path: &Path) -> Result<KeyPair, CliError> {
-    KeyPair::from_pem(&fs::read_to_string(path).map_err(failed("read", path))?).map_err(failed("read", path))
+    KeyPair::from_pem(&read_pem(path).map_err(CliError::other)?).map_err(failed("read", path))
 }
 
 fn write_new(path: &Path, text: &str, mode: u32, created: &mut Vec<String>) -> Result<(), CliError> {

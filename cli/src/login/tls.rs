@@ -9,7 +9,7 @@ use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 
 use super::Login;
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
+fn read(path: &Path) -> Result<String, String> {
     tidemill_net::tls::read_pem(path).map_err(|error| error.to_string())
 }
 

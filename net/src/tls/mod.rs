@@ -160,14 +160,14 @@ impl std::fmt::Debug for PeerTls {
     }
 }
 
-/// Reads a PEM file without its byte-order mark, which would hide the first section from the parser.
+/// Reads a PEM file without byte-order marks. Each would hide a section, and a concatenation of files has several.
 ///
 /// # Errors
 /// The file is unreadable.
-pub fn read_pem(path: &Path) -> Result<Vec<u8>, TlsError> {
+pub fn read_pem(path: &Path) -> Result<String, TlsError> {
     let bytes = std::fs::read(path)
         .map_err(|error| TlsError::File { path: path.into(), message: error.to_string() })?;
-    Ok(bytes.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(&bytes).to_vec())
+    Ok(String::from_utf8_lossy(&bytes).replace('\u{FEFF}', ""))
 }
 
 /// Reads a private key from a PEM file, for any use of TLS.
@@ -176,7 +176,7 @@ pub fn read_pem(path: &Path) -> Result<Vec<u8>, TlsError> {
 /// The file contains no key, or one of an unsupported type.
 pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let invalid = |message| TlsError::File { path: path.into(), message };
-    let key = PrivateKeyDer::from_pem_slice(&read_pem(path)?)
+    let key = PrivateKeyDer::from_pem_slice(read_pem(path)?.as_bytes())
         .map_err(|error| invalid(format!("cannot read a private key from the file: {error}")))?;
     match aws_lc_rs::default_provider().key_provider.load_private_key(key.clone_key()) {
         Ok(_) => Ok(key),
@@ -193,7 +193,7 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError>
 /// The file is unreadable or contains no certificate.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let failed = |message: String| TlsError::File { path: path.into(), message };
-    let read = CertificateDer::pem_slice_iter(&read_pem(path)?).collect::<Result<Vec<_>, _>>();
+    let read = CertificateDer::pem_slice_iter(read_pem(path)?.as_bytes()).collect::<Result<Vec<_>, _>>();
     let found = read.map_err(|error| failed(error.to_string()))?;
     if found.is_empty() { Err(failed("the file contains no certificate".into())) } else { Ok(found) }
 }

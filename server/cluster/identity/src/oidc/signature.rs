@@ -66,6 +66,8 @@ impl signature::Verifier<Vec<u8>> for KeyVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), signature::Error> {
         let checked = match (self.key.kind(), rsa(self.algorithm), curve(self.algorithm)) {
             (DecodingKeyKind::RsaModulusExponent { n, e }, Some(method), _) => {
+                // Some providers publish a signed number (RFC 7518, section 6.3.1.1).
+                let (n, e) = (n.strip_prefix(&[0]).unwrap_or(n), &e[..]);
                 RsaPublicKeyComponents { n, e }.verify(method, message, signature)
             }
             (DecodingKeyKind::SecretOrDer(point), _, Some(method)) => {
@@ -113,5 +115,8 @@ mod tests {
         for algorithm in [Algorithm::HS256, Algorithm::ES256, Algorithm::EdDSA] {
             assert_eq!(check(algorithm, b"a message"), None, "the key belongs to another family");
         }
+        let signed = [vec![0], URL_SAFE_NO_PAD.decode(MODULUS).unwrap()].concat();
+        let key = DecodingKey::from_rsa_raw_components(&signed, &[1, 0, 1]);
+        assert!(verifier(&Algorithm::RS256, &key).unwrap().verify(b"a message", &signature).is_ok());
     }
 }
