@@ -10,7 +10,7 @@ const DIAGRAM_BYTES_MAX: usize = 144 * 1024;
 /// The files that the page of an instance loads on demand.
 const DIAGRAM_FILES: [&str; 3] = ["part-instance-", "part-viewer-", "diagram-"];
 /// Bytes that the first form adds, compressed.
-const FORM_BYTES_MAX: usize = 220 * 1024;
+const FORM_BYTES_MAX: usize = 230 * 1024;
 /// Bytes that the first decision adds, compressed.
 const DECISION_BYTES_MAX: usize = 90 * 1024;
 

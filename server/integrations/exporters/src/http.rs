@@ -24,6 +24,8 @@ pub fn trust(ca_file: Option<&Path>) -> Result<Trust, Failure> {
     let read = || -> Result<Trust, Cause> {
         let bytes = std::fs::read(path)?;
         let text = tidemill_model::encoding::decode(&bytes).map_err(|_| "it is not a PEM file")?;
+        // Each of several concatenated files may have a byte-order mark.
+        let text = text.replace('\u{FEFF}', "");
         let roots = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>()?;
         if roots.is_empty() { Err("it contains no PEM certificate".into()) } else { Ok(Trust::only(roots)) }
     };
