@@ -86,6 +86,8 @@ pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Res
             let builder =
                 GoogleCloudStorageBuilder::from_env().with_bucket_name(name).with_http_connector(Connector);
             let builder = builder.with_config(allow_http, is_plain(&["GOOGLE_BASE_URL"]).to_string());
+            // Bulk deletes need the JSON API. All other requests use the XML API, and an endpoint may offer only that.
+            let builder = builder.with_disable_bulk_delete(true);
             let client = Arc::new(builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)?);
             (Arc::clone(&client) as Arc<dyn ObjectStore>, Some(client))
         }
