@@ -26,6 +26,7 @@ class Correction(NamedTuple):
 
 CORRECTIONS: list[Correction] = [
     Correction("2.16.1 has no wheel for Python 3.15", "tests/tools/suites/requirements.txt", "kafka==2.16.1", "kafka==2.16.2"),
+    Correction("P-521 keys are supported", "tests/broker/protocols.py", "ec_paramgen_curve:P-521", "ec_paramgen_curve:secp256k1"),
 ]
 
 # Scenarios whose outcome was corrected; see tests/records/corrected/README.md. Their current versions are used.
