@@ -220,6 +220,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("analysis/convert-public", "analysis.convert", SHARED / "conformance/bpmn/deployable", after=["install/modeler-schema"])
     yield suite("features/contract", "broker.contract")
     yield suite("features/older_applications", "broker.older_applications")
+    yield suite("features/patterns", "feel.patterns", needs=["java"])
     yield suite("features/timer_syntax", "broker.timer_syntax", after=["install/zeebe-timers"])
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])

@@ -239,6 +239,8 @@ def webhook():
         (directory / "token").write_text("Bearer hunter2")
         settings = receiver.settings() | {"url": {"file": f"{directory}/url"}, "authorization": {"file": f"{directory}/token"}}
         add(broker, "untrusted", settings)
+        # Two concatenated files, each with a byte-order mark.
+        authority.write_text(f"\ufeff# The authority\n\ufeff{authority.read_text()}")
         add(broker, "hook", settings | {"ca-file": str(authority)})
         expect("certificate" in broker.request("POST", "/sinks/untrusted/test").text, "the certificate is verified")
         wait_until_exported(broker, "hook", 1)

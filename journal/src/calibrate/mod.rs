@@ -18,7 +18,8 @@ mod method;
 use std::path::Path;
 
 use tidemill_core::io::{
-    Backend, DurableMethod, Io, IoError, RealFiles, filesystem_of, probe_direct_io, replace_file,
+    Backend, DurableMethod, FilesystemInfo, Io, IoError, RealFiles, filesystem_of, probe_direct_io,
+    replace_file,
 };
 use tidemill_core::limits::JOURNAL_OVERLAP_BYTES;
 use tidemill_core::platform;
@@ -93,25 +94,30 @@ pub struct Calibration {
     pub measured: Vec<Measured>,
 }
 
-/// Reads the stored calibration, or measures and stores it.
+/// Reads the stored calibration, or measures and stores it. A full disk gets the [`unmeasured`] settings, and is
+/// measured at a later start.
 ///
 /// # Errors
 /// The directory cannot be written.
 pub fn load_or_calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoError> {
     let filesystem = filesystem_of(directory)?;
-    let environment = environment(io.backend(), directory)?;
+    let environment = environment(io.backend(), &filesystem);
     let path = directory.join(FILE_NAME);
     let kept = std::fs::read_to_string(&path).ok().and_then(|text| Calibration::parse(&text));
     if let Some(kept) = kept.filter(|kept| kept.environment == environment && filesystem.honors(kept.method))
     {
         return Ok(kept);
     }
-    let calibration = calibrate(io, directory)?;
-    replace_file(&RealFiles, &path, calibration.to_text().as_bytes())?;
-    Ok(calibration)
+    let stored = calibrate(io, directory).and_then(|calibration| {
+        replace_file(&RealFiles, &path, calibration.to_text().as_bytes()).map(|()| calibration)
+    });
+    match stored {
+        Err(error) if error.is_disk_full() => unmeasured(io.backend(), directory),
+        other => other,
+    }
 }
 
-/// Settings that work on every disk, for temporary data that is not worth a measurement.
+/// Settings that work on every disk, even a full one.
 ///
 /// # Errors
 /// The directory cannot be written.
@@ -122,8 +128,9 @@ pub fn unmeasured(backend: Backend, directory: &Path) -> Result<Calibration, IoE
         busy_write_ns: 0,
         depth: 1,
         overlap_bytes: JOURNAL_OVERLAP_BYTES,
-        direct: probe_direct_io(directory)?,
-        environment: environment(backend, directory)?,
+        direct: probe_direct_io(directory)
+            .or_else(|error| error.is_disk_full().then_some(false).ok_or(error))?,
+        environment: environment(backend, &filesystem_of(directory)?),
         measured: Vec::new(),
     })
 }
@@ -146,9 +153,9 @@ fn remove_leftovers(directory: &Path) {
 /// # Errors
 /// The directory cannot be written, or a write of the measurement fails.
 pub fn calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoError> {
-    let environment = environment(io.backend(), directory)?;
-    let direct = probe_direct_io(directory)?;
     let filesystem = filesystem_of(directory)?;
+    let environment = environment(io.backend(), &filesystem);
+    let direct = probe_direct_io(directory)?;
     remove_leftovers(directory);
     let path = directory.join(format!("{FILE_PREFIX}{}{FILE_SUFFIX}", std::process::id()));
     let result =
@@ -176,8 +183,6 @@ pub fn calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoErr
     })
 }
 
-fn environment(backend: Backend, directory: &Path) -> Result<String, IoError> {
-    let kernel = platform::kernel_release();
-    let filesystem = filesystem_of(directory)?;
-    Ok(format!("{} {} {} {}", backend.name(), kernel, filesystem.kind, filesystem.device))
+fn environment(backend: Backend, filesystem: &FilesystemInfo) -> String {
+    format!("{} {} {} {}", backend.name(), platform::kernel_release(), filesystem.kind, filesystem.device)
 }

@@ -66,7 +66,8 @@ fn long_iterations_create_an_incident() {
 fn backtracking_patterns_are_evaluated() {
     assert_eq!(run("matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(a+)+$\")"), None);
     let text = run("matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(?=a)(a+)+\\\\1$\")");
-    assert!(text.expect("null is no boolean").contains("'BOOLEAN', but was 'NULL'"));
+    let text = text.expect("the budget is used up");
+    assert!(text.contains("steps"), "{text}");
 }
 
 /// Is false after about a tenth of the steps that a command may take.

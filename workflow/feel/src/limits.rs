@@ -38,8 +38,6 @@ pub const WARNINGS_MAX: usize = 1_000;
 pub const WARNING_VALUE_BYTES_MAX: usize = 2_000;
 /// The maximal length of a warning, bytes.
 pub const WARNING_BYTES_MAX: usize = 10_000;
-/// The maximal number of backtracking steps of a search with backreferences, or within lookaround and atomic groups.
-pub const REGEX_BACKTRACK_MAX: usize = 500_000;
 /// The maximal size of a compiled regular expression, bytes.
 pub const REGEX_SIZE_BYTES_MAX: usize = 1024 * 1024;
 /// The number of compiled regular expressions that an evaluator caches.

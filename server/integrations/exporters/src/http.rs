@@ -18,15 +18,18 @@ use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
 /// The length of a response body in an error message, in characters.
 const EXCERPT_LENGTH: usize = 200;
 
+/// Removes byte-order marks. Each would hide a section, and a concatenation of files has several.
+fn pem(text: &str) -> Vec<u8> {
+    text.replace('\u{FEFF}', "").into_bytes()
+}
+
 /// The certificates that a target's certificate is verified with: those in `ca_file`, or else the system's.
 pub fn trust(ca_file: Option<&Path>) -> Result<Trust, Failure> {
     let Some(path) = ca_file else { return Ok(Trust::default()) };
     let read = || -> Result<Trust, Cause> {
         let bytes = std::fs::read(path)?;
         let text = tidemill_model::encoding::decode(&bytes).map_err(|_| "it is not a PEM file")?;
-        // Each of several concatenated files may have a byte-order mark.
-        let text = text.replace('\u{FEFF}', "");
-        let roots = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>()?;
+        let roots = CertificateDer::pem_slice_iter(&pem(&text)).collect::<Result<Vec<_>, _>>()?;
         if roots.is_empty() { Err("it contains no PEM certificate".into()) } else { Ok(Trust::only(roots)) }
     };
     read().context(format_args!("cannot read ca-file {}", path.display()))
@@ -36,10 +39,10 @@ pub fn trust(ca_file: Option<&Path>) -> Result<Trust, Failure> {
 pub(crate) fn client_tls(trust: Trust, identity: Option<&(Secret, Secret)>) -> Result<ClientTls, String> {
     let tls = ClientTls::trusting(trust);
     let Some((chain_file, key_file)) = identity else { return Ok(tls) };
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain_file.read()?.as_bytes()).collect();
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem(&chain_file.read()?)).collect();
     let chain = chain.ok().filter(|chain| !chain.is_empty());
     let chain = chain.ok_or_else(|| format!("{chain_file} contains no PEM certificate"))?;
-    let key = PrivateKeyDer::from_pem_slice(key_file.read()?.as_bytes())
+    let key = PrivateKeyDer::from_pem_slice(&pem(&key_file.read()?))
         .map_err(|_| format!("{key_file} contains no unencrypted private key in PEM format"))?;
     tls.with_identity(Some((chain, key)))
         .map_err(|error| format!("cannot use cert-file and key-file: {error}"))

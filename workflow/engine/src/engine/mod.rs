@@ -185,7 +185,7 @@ pub struct Engine {
     permits_resent_ms: i64,
     /// The cold rows that the last entry has missed.
     missing: Vec<WantedRows>,
-    /// The key of the large model that the last entry needed.
+    /// The model that the last entry needed, and did not get.
     missing_model: Option<MissingModel>,
 }
 

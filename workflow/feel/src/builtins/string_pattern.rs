@@ -31,7 +31,7 @@ pub(super) fn matches<'a>(
         _ => return Err(BuiltinError::IllegalArguments),
     };
     let regex = compiled(interpreter, pattern, flags, "")?;
-    Ok(Value::Boolean(Matcher::new(&regex, input).next_match()?.is_some()))
+    Ok(Value::Boolean(Matcher::new(&regex, input).next_match().is_some()))
 }
 
 pub(super) fn replace<'a>(
@@ -47,7 +47,7 @@ pub(super) fn replace<'a>(
     };
     let regex = compiled(interpreter, pattern, flags, "")?;
     let (mut result, mut end, mut matcher) = (String::new(), 0, Matcher::new(&regex, input));
-    while let Some(captures) = matcher.next_match()? {
+    while let Some(captures) = matcher.next_match() {
         result.push_str(&input[end..captures.whole().start]);
         if expand(replacement, &regex, input, &captures, &mut result).is_none() {
             return fail(format!("Invalid pattern '{}'", &**pattern));
@@ -64,7 +64,7 @@ pub(super) fn replace<'a>(
 /// All matches in order.
 fn find_all(regex: &Pattern, input: &str) -> Result<Vec<Range<usize>>, BuiltinError> {
     let (mut matches, mut matcher) = (Vec::new(), Matcher::new(regex, input));
-    while let Some(captures) = matcher.next_match()? {
+    while let Some(captures) = matcher.next_match() {
         budget::allocate(size_of::<Value<'_>>());
         matches.push(captures.whole());
     }

@@ -107,16 +107,20 @@ pub(crate) struct Pattern {
 
 impl Pattern {
     /// Compiles a pattern in the dialect of `fancy_regex`; `None` if it is invalid or too large.
-    pub(super) fn new(text: &str, folds_unicode: bool) -> Option<Pattern> {
+    pub(super) fn new(text: &str) -> Option<Pattern> {
         // The parser limits the depth of the tree, and with it the recursion here.
         let tree = Expr::parse_tree(text).ok()?;
         let groups = 1 + count_groups(&tree.expr);
         let names =
             tree.named_groups.into_iter().filter_map(|(name, all)| Some((name, *all.last()?))).collect();
         let pattern = Pattern { groups, slots: 2 * groups as u32, names, ..Pattern::default() };
-        let folding = if folds_unicode { Folding::Unicode } else { Folding::Ascii };
-        let mut compiler =
-            Compiler { pattern, folding, next_group: 1, known_classes: HashMap::new(), bytes: 0 };
+        let mut compiler = Compiler {
+            pattern,
+            folding: Folding::Ascii,
+            next_group: 1,
+            known_classes: HashMap::new(),
+            bytes: 0,
+        };
         compiler.node(&tree.expr)?;
         compiler.push(Instruction::Accept)?;
         let mut pattern = compiler.pattern;
@@ -155,7 +159,7 @@ impl Pattern {
 
 struct Compiler {
     pattern: Pattern,
-    /// The effect of the flag `i`.
+    /// The effect of the flag `i` here. Nodes are compiled in the order of the text, and each group restores it.
     folding: Folding,
     next_group: u32,
     /// Indices of classes by their node, which a counted repetition compiles several times.
@@ -206,6 +210,11 @@ impl Compiler {
             }
             Expr::Delegate { inner, casei } => self.class(node, || class::parse(inner, folding(casei)))?,
             Expr::Any { newline, crlf: false } => Instruction::Any { newline: *newline },
+            Expr::Assertion(mark @ (Assertion::LeftWordBoundary | Assertion::RightWordBoundary)) => {
+                let is_start = *mark == Assertion::LeftWordBoundary;
+                self.folding = if is_start { Folding::Unicode } else { Folding::Ascii };
+                return Some(());
+            }
             Expr::Assertion(
                 assertion @ (Assertion::StartText
                 | Assertion::EndText

@@ -2,6 +2,9 @@
 //!
 //! Escapes, quotations, bracket expressions and the flags `x`, `u` and `U` are resolved here, because the two syntaxes
 //! give them different meanings. Groups and repetitions are copied.
+//!
+//! The crate's syntax tree has no flag for the case of letters outside ASCII. The translation encloses the parts that
+//! have one in `\<` and `\>`, which no Java pattern produces.
 
 /// The classes that Java names with a letter or in `\p{…}`: the content of a bracket expression without the flag `U`,
 /// and with it.
@@ -28,16 +31,8 @@ const CLASSES: [(&str, &str, &str); 18] = [
 const HORIZONTAL: &str = r" \t\x{A0}\x{1680}\x{180E}\x{2000}-\x{200A}\x{202F}\x{205F}\x{3000}";
 const VERTICAL: &str = r"\n-\r\x{85}\x{2028}\x{2029}";
 
-/// A pattern in the syntax of `fancy_regex`.
-#[derive(Default)]
-pub(super) struct Translation {
-    pub text: String,
-    /// Whether the pattern has the flag `u` or `U`. Otherwise, only ASCII letters have a case.
-    pub folds_unicode: bool,
-}
-
 /// Translates a pattern. Returns `None` if it is invalid.
-pub(super) fn translate(pattern: &str) -> Option<Translation> {
+pub(super) fn translate(pattern: &str) -> Option<String> {
     let mut translator = Translator { rest: pattern, ..Translator::default() };
     translator.sequence()?;
     Some(translator.output)
@@ -58,13 +53,14 @@ enum Token {
 #[derive(Clone, Copy, Default)]
 struct Flags {
     has_comments: bool,
+    has_unicode_case: bool,
     has_unicode_classes: bool,
 }
 
 #[derive(Default)]
 struct Translator<'p> {
     rest: &'p str,
-    output: Translation,
+    output: String,
     flags: Flags,
     /// Whether the position is between `\Q` and `\E`.
     is_quoted: bool,
@@ -85,11 +81,12 @@ impl<'p> Translator<'p> {
                     outer_flags.extend(self.opens_group()?.then_some(flags));
                 }
                 Token::Plain(')') => {
-                    self.flags = outer_flags.pop()?;
+                    let inner = std::mem::replace(&mut self.flags, outer_flags.pop()?);
+                    self.mark_case(inner);
                     self.push(")");
                 }
                 Token::Literal(c) | Token::Plain(c @ '}') => self.push_literal(c),
-                Token::Plain(c) => self.output.text.push(c),
+                Token::Plain(c) => self.output.push(c),
                 Token::Class(text) | Token::Other(text) => self.push(&text),
             }
         }
@@ -102,25 +99,29 @@ impl<'p> Translator<'p> {
             return Some(true);
         }
         self.take();
-        let (mut is_on, mut copied) = (true, String::new());
+        let (before, mut is_on, mut copied) = (self.flags, true, String::new());
         let opens_group = loop {
             match self.take()? {
                 end @ (':' | ')') => break end == ':',
                 '-' if is_on => is_on = false,
                 'x' => self.flags.has_comments = is_on,
-                flag @ ('u' | 'U') => {
-                    self.output.folds_unicode |= is_on;
-                    if flag == 'U' {
-                        self.flags.has_unicode_classes = is_on;
-                    }
-                }
+                'u' => self.flags.has_unicode_case = is_on,
+                'U' => (self.flags.has_unicode_case, self.flags.has_unicode_classes) = (is_on, is_on),
                 flag @ ('i' | 'm' | 's') => copied += &format!("(?{}{flag})", if is_on { "" } else { "-" }),
                 _ => return None,
             }
         };
         self.push(if opens_group { "(?:" } else { "" });
         self.push(&copied);
-        Some(opens_group)
+        self.mark_case(before);
+        // Flags cannot be repeated.
+        (!self.rest.starts_with(['{', '*', '+', '?'])).then_some(opens_group)
+    }
+
+    fn mark_case(&mut self, before: Flags) {
+        if self.flags.has_unicode_case != before.has_unicode_case {
+            self.push(if self.flags.has_unicode_case { r"\<" } else { r"\>" });
+        }
     }
 
     /// Copies `{n}`, `{n,}` or `{n,m}`. The parser would take other braces, and a second repetition, for text.
@@ -130,7 +131,7 @@ impl<'p> Translator<'p> {
         let (least, most) = bounds.split_once(',').unwrap_or((&bounds, ""));
         let is_valid = !least.is_empty()
             && least.bytes().chain(most.bytes()).all(|byte| byte.is_ascii_digit())
-            && !self.output.text.ends_with(['}', '*', '+', '?']);
+            && !self.output.ends_with(['}', '*', '+', '?']);
         is_valid.then(|| self.push(&format!("{{{bounds}}}")))
     }
 
@@ -157,7 +158,7 @@ impl<'p> Translator<'p> {
                 }
                 Token::Plain('&') if self.skip("&") => {
                     // An intersection with a missing operand has no defined meaning.
-                    if self.output.text.ends_with(['[', '^']) || self.rest.starts_with(['&', ']']) {
+                    if self.output.ends_with(['[', '^']) || self.rest.starts_with(['&', ']']) {
                         return None;
                     }
                     self.push("&&");
@@ -230,7 +231,7 @@ impl<'p> Translator<'p> {
             }
             // A repetition does not divide CRLF into two line ends.
             'R' if self.rest.starts_with(['{', '*', '+', '?']) => {
-                Token::Other(format!(r"(?>\r\n|[{VERTICAL}])"))
+                Token::Other(format!(r"(?:\r\n|\r(?!\n)|[{VERTICAL}&&[^\r]])"))
             }
             'R' => Token::Other(format!(r"(?:\r\n|[{VERTICAL}])")),
             'b' if self.flags.has_unicode_classes => Token::Other(r"(?:(?<=\w)(?!\w)|(?<!\w)(?=\w))".into()),
@@ -270,12 +271,12 @@ impl<'p> Translator<'p> {
     }
 
     fn push(&mut self, text: &str) {
-        self.output.text.push_str(text);
+        self.output.push_str(text);
     }
 
     fn push_literal(&mut self, c: char) {
         match c.is_ascii_alphabetic() || !c.is_ascii() {
-            true => self.output.text.push(c),
+            true => self.output.push(c),
             false => self.push(&format!("\\x{:02X}", u32::from(c))),
         }
     }

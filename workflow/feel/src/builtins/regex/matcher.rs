@@ -7,8 +7,6 @@
 use super::class::Folding;
 use super::compile::{Instruction, Nested, Pattern, is_accent};
 use crate::budget;
-use crate::builtins::BuiltinError;
-use crate::limits::REGEX_BACKTRACK_MAX;
 use fancy_regex::Assertion;
 use std::ops::Range;
 
@@ -35,8 +33,6 @@ pub(crate) struct Matcher<'m> {
     /// One bit for each split and each position from `visited_from` on.
     visited: Vec<u64>,
     visited_from: usize,
-    /// The backtracking steps of this search that `visited` does not bound.
-    backtracks: usize,
 }
 
 /// The groups of a match. Group 0 is the whole match.
@@ -64,44 +60,33 @@ impl<'m> Matcher<'m> {
     pub fn new(pattern: &'m Pattern, text: &'m str) -> Matcher<'m> {
         assert!(text.len() < UNSET as usize, "strings are far shorter than 4 GiB");
         let (slots, stack, visited) = (Vec::new(), Vec::new(), Vec::new());
-        Matcher {
-            pattern,
-            text,
-            from: Some(0),
-            previous_end: 0,
-            slots,
-            stack,
-            visited,
-            visited_from: 0,
-            backtracks: 0,
-        }
+        Matcher { pattern, text, from: Some(0), previous_end: 0, slots, stack, visited, visited_from: 0 }
     }
 
     /// The next match. After an empty match the search continues one character later.
-    pub fn next_match(&mut self) -> Result<Option<Captures<'_>>, BuiltinError> {
-        let Some(from) = self.from else { return Ok(None) };
+    pub fn next_match(&mut self) -> Option<Captures<'_>> {
+        let from = self.from?;
         budget::charge(40 + self.pattern.slots as usize);
         self.slots.clear();
         self.slots.resize(self.pattern.slots as usize, UNSET);
         self.stack.clear();
         self.visited.clear();
-        self.backtracks = 0;
         let mut next = Some(from);
         while let Some(start) = next {
             if self.visited.is_empty() || self.bit(start, 0) >= 64 * self.visited.len() {
                 self.visited.clear();
                 self.visited_from = start;
             }
-            if let Some(end) = self.run(0, start, !self.pattern.has_backreferences)? {
+            if let Some(end) = self.run(0, start, !self.pattern.has_backreferences) {
                 (self.slots[0], self.slots[1]) = (start as u32, end as u32);
                 self.previous_end = end;
                 self.from = if start < end { Some(end) } else { self.after(end) };
-                return Ok(Some(Captures(&self.slots[..2 * self.pattern.groups])));
+                return Some(Captures(&self.slots[..2 * self.pattern.groups]));
             }
             next = self.after(start).map(|at| self.candidate(at));
         }
         self.from = None;
-        Ok(None)
+        None
     }
 
     #[inline]
@@ -149,7 +134,7 @@ impl<'m> Matcher<'m> {
 
     /// Runs the program up to an `Accept`, and returns the position there. A run that fails leaves the slots and the
     /// stack unchanged. The recursion is bounded by the depth of the pattern.
-    fn run(&mut self, mut next: u32, mut at: usize, remembers: bool) -> Result<Option<usize>, BuiltinError> {
+    fn run(&mut self, mut next: u32, mut at: usize, remembers: bool) -> Option<usize> {
         let (pattern, base) = (self.pattern, self.stack.len());
         loop {
             budget::charge(INSTRUCTION_COST);
@@ -157,7 +142,7 @@ impl<'m> Matcher<'m> {
             next += 1;
             let past = |c: char| at + c.len_utf8();
             let reached = match instruction {
-                Instruction::Accept => return Ok(Some(at)),
+                Instruction::Accept => return Some(at),
                 Instruction::Char(expected) => self.char_at(at).filter(|c| *c == expected).map(past),
                 Instruction::Class(class) => {
                     self.char_at(at).filter(|c| pattern.classes[class as usize].contains(*c)).map(past)
@@ -195,42 +180,34 @@ impl<'m> Matcher<'m> {
                 Instruction::At(slot) => (self.slots[slot as usize] as usize == at).then_some(at),
                 Instruction::Nested { kind, next: after } => {
                     let body = std::mem::replace(&mut next, after);
-                    self.nested(kind, body, at)?
+                    self.nested(kind, body, at)
                 }
             };
             (next, at) = match reached {
                 Some(at) => (next, at),
-                None => match self.backtrack(base, remembers)? {
-                    Some((next, at)) => (next, at as usize),
-                    None => return Ok(None),
-                },
+                None => self.backtrack(base).map(|(next, at)| (next, at as usize))?,
             };
         }
     }
 
     /// Returns the latest alternative above `base`, and restores the slots as they were there.
     #[inline]
-    fn backtrack(&mut self, base: usize, remembers: bool) -> Result<Option<Frame>, BuiltinError> {
+    fn backtrack(&mut self, base: usize) -> Option<Frame> {
         while self.stack.len() > base {
             let (target, value) = self.stack.pop().expect("the stack is not empty");
-            if target & RESTORE != 0 {
-                self.slots[(target & !RESTORE) as usize] = value;
-                continue;
+            if target & RESTORE == 0 {
+                return Some((target, value));
             }
-            self.backtracks += usize::from(!remembers);
-            if self.backtracks > REGEX_BACKTRACK_MAX {
-                return Err(BuiltinError::Message("The pattern takes too many steps".into()));
-            }
-            return Ok(Some((target, value)));
+            self.slots[(target & !RESTORE) as usize] = value;
         }
-        Ok(None)
+        None
     }
 
-    fn nested(&mut self, kind: Nested, body: u32, at: usize) -> Result<Option<usize>, BuiltinError> {
+    fn nested(&mut self, kind: Nested, body: u32, at: usize) -> Option<usize> {
         budget::charge(2 * INSTRUCTION_COST);
         let base = self.stack.len();
-        let Some(end) = self.run(body, at, false)? else {
-            return Ok((kind == Nested::NegativeLook).then_some(at));
+        let Some(end) = self.run(body, at, false) else {
+            return (kind == Nested::NegativeLook).then_some(at);
         };
         // The alternatives of the body are discarded. Its groups are restored when the matcher backtracks further.
         budget::charge(2 * (self.stack.len() - base));
@@ -242,11 +219,11 @@ impl<'m> Matcher<'m> {
             }
         }
         self.stack.truncate(kept);
-        Ok(match kind {
+        match kind {
             Nested::Atomic => Some(end),
             Nested::Look => Some(at),
             Nested::NegativeLook => None,
-        })
+        }
     }
 
     /// The end of a repetition of the text that a group has matched.

@@ -74,9 +74,9 @@ impl RegexCache {
 
 fn compile(source: &str, flags: &str) -> Option<Rc<Pattern>> {
     budget::charge(source.len() * PATTERN_BYTE_COST);
-    let dialect::Translation { text, folds_unicode } = dialect::translate(&format!("(?{flags}){source}"))?;
+    let text = dialect::translate(&format!("(?{flags}){source}"))?;
     budget::charge((text.len() + 10) * PATTERN_BYTE_COST);
-    Pattern::new(&text, folds_unicode).map(Rc::new)
+    Pattern::new(&text).map(Rc::new)
 }
 
 #[cfg(test)]

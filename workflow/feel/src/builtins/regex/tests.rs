@@ -52,7 +52,7 @@ type Groups = Vec<Option<Range<usize>>>;
 
 fn all_matches(pattern: &Pattern, text: &str) -> Vec<Groups> {
     let (mut matcher, mut all) = (Matcher::new(pattern, text), Vec::new());
-    while let Some(found) = matcher.next_match().expect("the text is short") {
+    while let Some(found) = matcher.next_match() {
         all.push((0..found.len()).map(|group| found.get(group)).collect());
     }
     all
@@ -71,7 +71,7 @@ fn matches_and_groups_equal_those_of_the_library() {
         let ascii = source.replace("\\b", "(?:(?<=[ab])(?![ab])|(?<![ab])(?=[ab]))");
         let ascii = ascii.replace("\\B", "(?:(?<=[ab])(?=[ab])|(?<![ab])(?![ab]))");
         let library = fancy_regex::Regex::new(&ascii).expect("the pattern is valid");
-        let pattern = Pattern::new(&source, true).expect("the pattern is valid");
+        let pattern = Pattern::new(&source).expect("the pattern is valid");
         for length in 0..16 {
             let text: String =
                 (0..length).map(|_| pick(&mut random, &["a", "a", "b", "é", " ", "\n"])).collect();
@@ -98,7 +98,7 @@ fn repetitions_of_empty_matches_end() {
         ("(?=(?:a*)*b)a", "aab", 0..1),
         ("$", "ab", 2..2),
     ] {
-        let pattern = Pattern::new(source, true).expect("the pattern is valid");
+        let pattern = Pattern::new(source).expect("the pattern is valid");
         assert_eq!(all_matches(&pattern, text)[0][0], Some(expected), "{source}");
     }
 }
@@ -106,6 +106,6 @@ fn repetitions_of_empty_matches_end() {
 #[test]
 fn invalid_patterns_are_refused() {
     for source in ["(", "[b-a]", "a{2,1}", "\\2(a)", "(?<=a+)b", "\\p{Nothing}", "(a{1000}){1000}"] {
-        assert!(Pattern::new(source, true).is_none(), "{source}");
+        assert!(Pattern::new(source).is_none(), "{source}");
     }
 }
