@@ -57,7 +57,7 @@ WARNING = "cannot resolve a host name"
 class NameServer:
     """Serves `names` over UDP and TCP. Each has a list of addresses, or the name of which it is an alias.
 
-    `fault` gets the name, the type and the protocol of a query, and returns None, "drop", "truncate" or an error code.
+    `fault` gets the name, the type and the protocol of a query, and returns None, "drop", "truncate", "no recursion" or an error code.
     """
 
     def __init__(self, address, names, fault=lambda *_: None):
@@ -102,6 +102,8 @@ class NameServer:
                 return None
             case "truncate":
                 response.flags |= dns.flags.TC
+            case "no recursion":
+                response.flags &= ~dns.flags.RA
             case None:
                 while isinstance(target := self.names.get(name), str):
                     response.answer.append(dns.rrset.from_text(f"{name}.", 3600, "IN", "CNAME", f"{target}."))
@@ -138,10 +140,10 @@ class Echo(http.server.ThreadingHTTPServer):
         self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         socketserver.TCPServer.server_bind(self)
 
-    def called_by(self, broker, name):
+    def called_by(self, broker, name, timeout_seconds=50):
         """The address that a REST task reaches under this name, or None if it fails."""
         headers = {"resultExpression": "={address: body.address}", "errorExpression": "=if error = null then null else ignoreError({address: null})"}
-        inputs = {"url": f"http://{name}:{self.server_address[1]}/", "connectionTimeoutInSeconds": "50"}
+        inputs = {"url": f"http://{name}:{self.server_address[1]}/", "connectionTimeoutInSeconds": str(timeout_seconds)}
         return Tasks(broker).run(inputs, headers)["address"]
 
 
@@ -249,6 +251,37 @@ def dead_servers():
         resolves("api", None)
 
 
+@suite.check("stopped and silent name servers do not use up the timeout of a request")
+def dead_servers_and_timeouts():
+    with NameServer(FIRST, {}, lambda *_: "drop"), NameServer(SECOND, {}, lambda *_: "drop"), NameServer(THIRD, {"api.corp.test": [C]}):
+        for dead in ([CLOSED], [CLOSED, "127.0.53.5"], [FIRST], [FIRST, SECOND], [CLOSED, FIRST]):
+            configure("search one.test two.test corp.test", "options timeout:30", servers=[*dead, THIRD])
+            same((dead, echo.called_by(broker, "api", timeout_seconds=25)), (dead, C))
+
+
+@suite.check("a slow name server is heard if the next one does not know the name")
+def slow_server():
+    configure("options timeout:30 no-aaaa", servers=[FIRST, SECOND])
+    with NameServer(FIRST, {"api.test": [A]}, lambda *_: time.sleep(1.5)), NameServer(SECOND, {}):
+        resolves("api.test", A)
+
+
+@suite.check("a name server without recursion is skipped")
+def no_recursion():
+    configure(servers=[FIRST, SECOND])
+    with NameServer(FIRST, {}, lambda *_: "no recursion"), NameServer(SECOND, {"api.test": [B]}):
+        resolves("api.test", B)
+
+
+@suite.check("a candidate without a response excludes later search domains, but no other candidate")
+def lost_candidate():
+    configure("search one.test two.test", "options attempts:1")
+    names = {"api.shop.two.test": [A], "bare": [B], "later.two.test": [C]}
+    with NameServer(FIRST, names, lambda name, *_: "drop" if name in ("api.shop", "bare.one.test", "later.one.test") else None):
+        for name, address in {"api.shop": A, "bare": B, "later": None}.items():
+            resolves(name, address)
+
+
 @suite.check("SERVFAIL and REFUSED lead to the next name server")
 def failing_servers():
     with NameServer(FIRST, {}, lambda *_: "SERVFAIL"), NameServer(SECOND, {}, lambda *_: "REFUSED"), NameServer(THIRD, {"api.test": [C]}):
@@ -280,6 +313,41 @@ def dropped_aaaa():
     for fault in ("drop", "SERVFAIL", "NXDOMAIN"):
         with NameServer(FIRST, {"api.test": [A]}, lambda _, kind, __, fault=fault: fault if kind == "AAAA" else None):
             resolves("api.test", A)
+
+
+@suite.check("the search continues although AAAA queries are dropped, and no-aaaa sends none")
+def dropped_aaaa_in_search():
+    with NameServer(FIRST, {"api.two.test": [A]}, lambda _, kind, __: "drop" if kind == "AAAA" else None) as server:
+        configure("search one.test two.test", "options no-aaaa")
+        resolves("api", A)
+        same({kind for _, kind, _ in server.queries}, {"A"})
+        configure("search one.test two.test")
+        resolves("api", A)
+
+
+@suite.check("the next name server is asked for an IPv6 address if the first one fails only that query")
+def failing_aaaa():
+    configure(servers=[FIRST, SECOND])
+    names = {"six.test": [V6]}
+    with NameServer(FIRST, names, lambda _, kind, __: "SERVFAIL" if kind == "AAAA" else None), NameServer(SECOND, names):
+        same(echo.called_by(broker, "six.test"), V6)
+
+
+@suite.check("a UDP response may exceed 512 bytes")
+def large_datagram():
+    configure()
+    many = [f"127.0.2.{number}" for number in range(1, 41)]
+    with NameServer(FIRST, {"many.test": many}, lambda _, __, protocol: "drop" if protocol == "tcp" else None):
+        expect(echo.called_by(broker, "many.test") in many, "no address was found")
+        same(by_glibc("many.test"), set(many))
+
+
+@suite.check("use-vc sends queries only over TCP")
+def only_tcp():
+    configure("options use-vc")
+    with NameServer(FIRST, {"api.test": [A]}, lambda _, __, protocol: "drop" if protocol == "udp" else None) as server:
+        resolves("api.test", A)
+        same({protocol for *_, protocol in server.queries}, {"tcp"})
 
 
 @suite.check("a truncated response is requested again over TCP")

@@ -29,7 +29,7 @@ union Address {
 }
 
 /// Parses an address. Like glibc, it accepts `127.1` and `fe80::1%eth0`.
-fn numeric(node: &CStr) -> Option<SocketAddr> {
+pub fn numeric(node: &CStr) -> Option<SocketAddr> {
     let (text, mut v4) = (node.to_str().ok()?, libc::in_addr { s_addr: 0 });
     // SAFETY: the text is terminated, and the address is writable.
     if !text.contains(char::is_whitespace) && unsafe { inet_aton(node.as_ptr(), &raw mut v4) } != 0 {

@@ -7,5 +7,6 @@
 #![cfg(target_env = "gnu")]
 
 mod dns;
+mod exchange;
 mod exports;
 mod lookup;

@@ -1,10 +1,10 @@
 //! Looks a name up in `/etc/hosts` and then in the DNS. The files are read each time, and nothing is cached.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{LazyLock, Mutex};
 
-use hickory_resolver::proto::rr::Name;
+use hickory_proto::rr::Name;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 
@@ -44,7 +44,7 @@ fn read(path: &str) -> String {
         .to_owned()
 }
 
-fn system_dns() -> Result<Dns, LookupError> {
+fn system_dns() -> Dns {
     let mut text = read("/etc/resolv.conf");
     for (keyword, variable) in [("search", "LOCALDOMAIN"), ("options", "RES_OPTIONS")] {
         text.extend(std::env::var(variable).map(|value| format!("\n{keyword} {value}")));
@@ -52,21 +52,21 @@ fn system_dns() -> Result<Dns, LookupError> {
     Dns::parse(&text)
 }
 
-fn find(
-    name: &str,
-    hosts: &str,
-    dns: impl FnOnce() -> Result<Dns, LookupError>,
-) -> Result<Vec<IpAddr>, LookupError> {
+fn find(name: &str, hosts: &str, dns: impl FnOnce() -> Dns) -> Result<Vec<IpAddr>, LookupError> {
     let listed = in_hosts(name, hosts);
     if !listed.is_empty() {
         return Ok(listed);
     }
     let parsed =
         Name::from_str_relaxed(name).ok().filter(|it| it.num_labels() > 0).ok_or(LookupError::NotFound)?;
-    dns()?.look_up(&parsed)
+    // RFC 6761 and RFC 7686 keep these domains from name servers.
+    match parsed.to_lowercase().iter().next_back() {
+        Some(b"localhost") => Ok(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]),
+        Some(b"invalid" | b"onion") if parsed.num_labels() > 1 => Err(LookupError::NotFound),
+        _ => dns().look_up(&parsed),
+    }
 }
 
-/// The library consults this file only after some search domains, and would still query the other address family.
 fn in_hosts(name: &str, hosts: &str) -> Vec<IpAddr> {
     let (name, mut found) = (name.trim_end_matches('.'), Vec::new());
     for mut words in hosts.lines().map(|line| line.split('#').next().unwrap_or_default().split_whitespace()) {
@@ -78,11 +78,14 @@ fn in_hosts(name: &str, hosts: &str) -> Vec<IpAddr> {
     found
 }
 
+/// What a socket binds to in order to reach `remote`.
+pub fn any_local(remote: IpAddr) -> SocketAddr {
+    if remote.is_ipv4() { (Ipv4Addr::UNSPECIFIED, 0).into() } else { (Ipv6Addr::UNSPECIFIED, 0).into() }
+}
+
 /// Connecting a UDP socket sends nothing.
-fn has_route(address: IpAddr) -> bool {
-    let local =
-        if address.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
-    UdpSocket::bind((local, 0)).and_then(|socket| socket.connect((address, 9))).is_ok()
+pub fn has_route(address: IpAddr) -> bool {
+    UdpSocket::bind(any_local(address)).and_then(|socket| socket.connect((address, 9))).is_ok()
 }
 
 fn warn(name: &str, error: &LookupError) {
@@ -104,16 +107,20 @@ mod tests {
     #[test]
     fn the_hosts_file_has_priority_and_ignores_case_and_comments() {
         let hosts = "10.0.0.1 one Two.example # three\r\nbroken one\n::1\tone\n10.0.0.1 one\n";
-        let find = |name| find(name, hosts, || Err(LookupError::failed("no DNS")));
+        let find = |name| find(name, hosts, || unreachable!());
         assert_eq!(find("one").unwrap(), ["10.0.0.1", "::1"].map(|it| it.parse::<IpAddr>().unwrap()));
         assert_eq!(find("two.EXAMPLE.").unwrap().len(), 1);
-        assert_eq!(find("three"), Err(LookupError::failed("no DNS")));
-        for name in ["", "a..b", &"x".repeat(64)] {
-            assert_eq!(
-                super::find(name, "", || Err(LookupError::failed("no DNS"))),
-                Err(LookupError::NotFound),
-                "{name}"
-            );
+        assert!(in_hosts("three", hosts).is_empty());
+    }
+
+    #[test]
+    fn invalid_and_reserved_names_need_no_name_server() {
+        let find = |name: &str| find(name, "", || unreachable!());
+        for name in ["", "a..b", &"x".repeat(64), "a.invalid", "a.onion."] {
+            assert_eq!(find(name), Err(LookupError::NotFound), "{name}");
+        }
+        for name in ["localhost", "app.LocalHost."] {
+            assert!(find(name).unwrap().iter().all(IpAddr::is_loopback), "{name}");
         }
     }
 }
