@@ -141,7 +141,12 @@ impl<'a> Evaluation<'a, '_> {
             None => self.conform_components(feel, value, definition, depth)?,
         };
         let Some(allowed) = &definition.allowed_values else { return Ok(value) };
+        // The tests can call a function that checks types again, so the levels of this check count too.
+        if !feel.descend(depth) {
+            return Err("the decision is nested too deep".into());
+        }
         let answer = feel.tests_within(allowed, value.clone(), self.feel_context(&Scope::new()));
+        feel.ascend(depth);
         match answer {
             Ok(Value::Boolean(true)) => Ok(value),
             _ => Err(mismatch(&definition.name, &value)),

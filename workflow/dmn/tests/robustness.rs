@@ -1,6 +1,6 @@
 //! Evaluation of randomly mutated models causes no panic.
 
-use crate::common::{bare_table, model};
+use crate::common::{bare_table, evaluate, model};
 use tidemill_dmn::{DecisionEvaluator, Program, TypeRules};
 use tidemill_feel::{Environment, MessagePackMap};
 use tidemill_model::read_dmn_without_logic;
@@ -59,6 +59,23 @@ fn mutated(source: &str, state: &mut u64) -> String {
         }
     }
     text.into_iter().collect()
+}
+
+#[test]
+fn a_type_whose_allowed_values_check_it_again_fails() {
+    let alias =
+        |at| format!("<itemDefinition name=\"t{at}\"><typeRef>t{}</typeRef></itemDefinition>", at + 1);
+    let aliases: String = (0..15).map(alias).collect();
+    let literal = |text| format!("<literalExpression><text>{text}</text></literalExpression>");
+    let (yes, call) = (literal("true"), literal("k(k)"));
+    let source = model(&format!(
+        "{aliases}<itemDefinition name=\"t15\"><allowedValues><text>cellInput(cellInput)</text></allowedValues>\
+         </itemDefinition><businessKnowledgeModel id=\"k\" name=\"k\"><encapsulatedLogic>\
+         <formalParameter name=\"p\" typeRef=\"t0\"/>{yes}</encapsulatedLogic></businessKnowledgeModel>\
+         <decision id=\"d\" name=\"d\"><knowledgeRequirement><requiredKnowledge href=\"#k\"/></knowledgeRequirement>\
+         <conditional><if>{yes}</if><then>{call}</then><else>{yes}</else></conditional></decision>"
+    ));
+    assert_ne!(evaluate(&source, "d", "{}").0, "true");
 }
 
 #[test]

@@ -114,6 +114,26 @@ fn literal(syntax: &Syntax, id: NodeId) -> Option<Value<'_>> {
     })
 }
 
+/// The operands of a chain of calls, paths and filters, such as `f(a)(b)[c].g(d)`, in source order, each with whether it
+/// is a filter. Each call of a chain is a level of the tree, and the parser's depth limit does not count these.
+pub(crate) fn operands_of_calls(syntax: &Syntax, mut id: NodeId) -> Vec<(NodeId, bool)> {
+    let is_call = |id| matches!(syntax.node(id), Node::Invoke { .. } | Node::CallEntry { .. });
+    let selects_from_call = |id| {
+        let Node::Chain { base, links } = syntax.node(id) else { return false };
+        let operator = syntax.links[links.range()][0].operator;
+        is_call(base) && matches!(operator, ChainOperator::Path | ChainOperator::Filter)
+    };
+    let (mut operands, mut children) = (Vec::new(), Vec::new());
+    while is_call(id) || selects_from_call(id) {
+        push_children(syntax, id, &mut children);
+        operands.extend(children.drain(1..).rev().map(|child| (child, !is_call(id))));
+        id = children.pop().expect("the base is the first child");
+    }
+    operands.push((id, false));
+    operands.reverse();
+    operands
+}
+
 /// Appends the children of a node in source order. The side tables cannot be scanned instead, because they also contain
 /// what the parser has discarded when it backtracked.
 pub(crate) fn push_children(syntax: &Syntax, id: NodeId, out: &mut Vec<NodeId>) {

@@ -42,7 +42,7 @@ pub const WARNING_BYTES_MAX: usize = 10_000;
 pub const REGEX_SIZE_BYTES_MAX: usize = 1024 * 1024;
 /// The number of compiled regular expressions that an evaluator caches.
 pub const REGEX_CACHE_MAX: usize = 32;
-/// The maximal nesting depth of MessagePack and JSON documents.
+/// The maximal nesting depth of JSON documents, and of the parts of values that are compared or shown.
 pub const DOCUMENT_DEPTH_MAX: u32 = 200;
 
 const _: () = assert!(PARSE_DEPTH_MAX < EVALUATION_DEPTH_MAX);

@@ -62,6 +62,30 @@ fn skip(mut bytes: &[u8], values: u64) -> Option<&[u8]> {
     Some(bytes)
 }
 
+/// Whether the arrays and maps of a value are nested deeper than `levels`.
+pub(crate) fn is_deeper_than(mut bytes: &[u8], levels: usize) -> bool {
+    if bytes.len() <= levels {
+        return false;
+    }
+    // The number of values that remain at this level, and at each one around it.
+    let (mut left, mut outer) = (1, Vec::new());
+    while let Some((length, inner)) = extent(bytes) {
+        left -= 1;
+        if matches!(bytes[0], 0x80..=0x9f | 0xdc..=0xdf) {
+            if outer.len() == levels {
+                return true;
+            }
+            outer.push(std::mem::replace(&mut left, inner));
+        }
+        while left == 0 {
+            let Some(around) = outer.pop() else { return false };
+            left = around;
+        }
+        bytes = bytes.get(length..).unwrap_or_default();
+    }
+    false
+}
+
 /// The length of a scalar or header, and the number of values inside of an array or map.
 fn extent(bytes: &[u8]) -> Option<(usize, u64)> {
     let marker = *bytes.first()?;

@@ -1,7 +1,8 @@
 //! A simplified view of an expression that shows where its string literals and variables appear in the result.
 
-use crate::ai_parameters::push_children;
+use crate::ai_parameters::{operands_of_calls, push_children};
 use crate::expression::Expression;
+use crate::limits::PARSE_DEPTH_MAX;
 use crate::syntax::{ChainOperator, Node, NodeId, Syntax};
 
 /// The structure of an expression.
@@ -66,10 +67,32 @@ impl<'a> Outline<'a> {
             }
         }
     }
+
+    /// An operation of unknown kind on all literals and paths, unless it is one of those itself.
+    fn flattened(self) -> Self {
+        if matches!(self, Self::Text(_) | Self::Constant | Self::Path(_)) {
+            return self;
+        }
+        let (mut leaves, mut pending) = (Vec::new(), vec![self]);
+        while let Some(part) = pending.pop() {
+            match part {
+                Self::Text(_) | Self::Constant | Self::Path(_) => leaves.push(part),
+                Self::Sum(parts) | Self::List(parts) | Self::Other(parts) => pending.extend(parts),
+                Self::Context(entries) => pending.extend(entries.into_iter().map(|(_, value)| value)),
+                Self::If { conditions: first, branches: second }
+                | Self::Preserving { kept: first, others: second } => {
+                    pending.extend(first.into_iter().chain(second))
+                }
+                Self::For { sources, body, .. } => pending.extend(sources.into_iter().chain([*body])),
+            }
+        }
+        leaves.reverse();
+        Self::Other(leaves)
+    }
 }
 
 impl Expression {
-    /// Returns the structure of the expression. The parser's depth limit bounds its depth.
+    /// Returns the structure of the expression. Below [`PARSE_DEPTH_MAX`] levels, it has only the literals and paths.
     pub fn outline(&self) -> Outline<'_> {
         self.outline_of(&[])
     }
@@ -143,16 +166,25 @@ fn builtin_call<'a>(name: &str, mut arguments: Vec<Outline<'a>>) -> Outline<'a> 
 }
 
 pub(crate) fn outline<'a>(syntax: &'a Syntax, is_taken: &[bool], id: NodeId) -> Outline<'a> {
+    outline_at(syntax, is_taken, id, 0)
+}
+
+fn outline_at<'a>(syntax: &'a Syntax, is_taken: &[bool], id: NodeId, depth: u32) -> Outline<'a> {
+    // Operators of different precedence add several levels for each one that the parser counts.
+    let part = |id| {
+        let part = outline_at(syntax, is_taken, id, depth + 1);
+        if depth == PARSE_DEPTH_MAX { part.flattened() } else { part }
+    };
     let children = || {
         let mut ids = Vec::new();
         push_children(syntax, id, &mut ids);
-        ids.into_iter().map(|child| outline(syntax, is_taken, child)).collect::<Vec<_>>()
+        ids.into_iter().map(part).collect::<Vec<_>>()
     };
     match syntax.node(id) {
         Node::Text(text) => Outline::Text(syntax.text(text)),
         Node::Null | Node::Boolean(_) | Node::Number(_) | Node::Temporal(_) => Outline::Constant,
         Node::Variable(name) => Outline::Path(vec![syntax.text(name)]),
-        Node::Group(inner) => outline(syntax, is_taken, inner),
+        Node::Group(inner) => part(inner),
         Node::List(_) => Outline::List(children()),
         Node::Context(entries) => {
             let keys = syntax.entries[entries.range()].iter().map(|entry| syntax.text(entry.key));
@@ -200,6 +232,10 @@ pub(crate) fn outline<'a>(syntax: &'a Syntax, is_taken: &[bool], id: NodeId) -> 
             let mut sources = children();
             let body = Box::new(sources.pop().expect("a loop has a body"));
             Outline::For { names, sources, body }
+        }
+        Node::Invoke { .. } | Node::CallEntry { .. } => {
+            let operands = operands_of_calls(syntax, id).into_iter();
+            Outline::Other(operands.map(|(operand, _)| part(operand)).collect())
         }
         _ => Outline::Other(children()),
     }

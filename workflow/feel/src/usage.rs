@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::ai_parameters::push_children;
+use crate::ai_parameters::{operands_of_calls, push_children};
 use crate::syntax::{Call, ChainOperator, Node, NodeId, Syntax, TextId};
 use crate::{Text, Value};
 
@@ -81,6 +81,12 @@ impl<'a> Walk<'a> {
                 }
             }
             Node::Call(call) => self.call(syntax.calls[call as usize]),
+            Node::Invoke { .. } | Node::CallEntry { .. } => {
+                children.clear();
+                for (operand, is_filter) in operands_of_calls(syntax, id) {
+                    self.visit(operand, is_in_filter || is_filter);
+                }
+            }
             Node::Context(entries) => {
                 children.clear();
                 for entry in &syntax.entries[entries.range()] {

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 use tidemill_feel::budget::{self, Exceeded, Reading};
-use tidemill_feel::{Environment, Evaluator, Expression, MessagePackMap, NoVariables, UnaryTests};
+use tidemill_feel::{Environment, Evaluator, Expression, MessagePackMap, NoVariables, Outline, UnaryTests};
 
 static LARGE: LazyLock<Vec<u8>> = LazyLock::new(crate::large::variables);
 
@@ -43,6 +43,7 @@ fn nesting_is_bounded() {
         check(format!("{}1{}", open.repeat(10_000), close.repeat(10_000)), TOO_DEEP);
     }
     check("if ".repeat(10_000), TOO_DEEP);
+    check(format!("{}1", "1 in ".repeat(10_000)), TOO_DEEP);
     check(format!("1 instance of {}", "list<".repeat(10_000)), TOO_DEEP);
     check(format!("{}1", "function(x) ".repeat(10_000)), TOO_DEEP);
 }
@@ -76,6 +77,52 @@ fn long_chains_do_not_recurse() {
     check(format!("{}1", "if false then 1 else ".repeat(10_000)), "NUMBER");
     check(format!("[{}1]", "1,".repeat(100_000)), "ARRAY");
     check(format!("f{}", "(1)".repeat(10_000)), "failure: The evaluation is nested deeper");
+}
+
+#[test]
+fn long_chains_of_calls_are_analyzed() {
+    let expression =
+        Expression::parse(&format!("f(a){}", "(b)[c].d.g(e)".repeat(50_000))).expect("it parses");
+    let variables = expression.usage().variables;
+    assert_eq!((&variables[..5], variables.len()), (&["a", "b", "e", "b", "e"][..], 100_001));
+    let mut path_count = 0;
+    expression.outline().for_each_path(&mut |_| path_count += 1);
+    assert_eq!(path_count, 150_002);
+}
+
+#[test]
+fn an_outline_has_a_bounded_depth() {
+    let source = format!("{}b.c{}", "a or 1 and 1 = 1 + 1 * 1 ** -a[".repeat(190), "]".repeat(190));
+    let expression = Expression::parse(&source).expect("it parses");
+    let (outline, mut paths) = (expression.outline(), Vec::new());
+    outline.for_each_path(&mut |path| paths.push(path.join(".")));
+    assert_eq!((paths.len(), &*paths[380]), (381, "b.c"));
+    let parts = std::iter::successors(Some(&outline), |part| match part {
+        Outline::Sum(parts) | Outline::Other(parts) => parts.last(),
+        _ => None,
+    });
+    assert_eq!(parts.count(), 203);
+}
+
+#[test]
+fn a_variable_is_encoded_whole_or_not_at_all() {
+    let nested = |depth: usize| [vec![0x91; depth - 1], vec![0x92, 0xa1, b'a', 1]].concat();
+    let encoded = |source: &str, depth: usize| {
+        let variables = [&b"\x81\xa1x"[..], &nested(depth)].concat();
+        let expression = Expression::parse(source).expect("it parses");
+        budget::limited(|| {
+            let variables = MessagePackMap(&variables);
+            let value = Evaluator::new().evaluate(&expression, &variables, &Environment::default());
+            value.expect("it evaluates").to_message_pack()
+        })
+    };
+    assert_eq!(encoded("x", 1_100), Ok(nested(1_100)));
+    assert_eq!(encoded("[x]", 999), Ok(nested(1_000)));
+    assert_eq!(encoded("[x]", 1_000), Err(Exceeded::Nesting));
+    assert_eq!(
+        encoded("(for i in 1..500 return if i = 1 then x else [partial[-1]])[-1]", 1),
+        Ok(nested(500))
+    );
 }
 
 #[test]

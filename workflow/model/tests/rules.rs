@@ -42,6 +42,26 @@ fn check_job(extensions: &str, reason: &str) {
 }
 
 #[test]
+fn a_flow_stays_in_its_scope() {
+    let around = |inner: String| {
+        let sub_process =
+            format!("<subProcess id=\"a\"><startEvent id=\"b\"/><task id=\"c\"/>{inner}</subProcess>");
+        sub_process + &flow("f", "s", "a")
+    };
+    check(&around(flow("g", "b", "c")), "", "");
+    for (source, target) in [("b", "a"), ("s", "c")] {
+        check(
+            &around(flow("g", source, target)),
+            "",
+            "Must connect elements of the same process or sub-process",
+        );
+    }
+    let timer = "<timerEventDefinition><timeDuration>PT1S</timeDuration></timerEventDefinition>";
+    let event = format!("<boundaryEvent id=\"t\" attachedToRef=\"c\">{timer}</boundaryEvent>");
+    check(&(around(flow("g", "b", "c")) + &event + &flow("h", "t", "a")), "", "as its activity");
+}
+
+#[test]
 fn static_timers_are_parsed() {
     check_timer("timeDuration", "PT1S", "");
     check_timer("timeDuration", "P1Y2M3W4DT5H6M7.8S", "");

@@ -17,6 +17,7 @@ use tidemill_feel::{
 use tidemill_model::graph::Mapping;
 use tidemill_model::{Element, input_branches, secret_inputs};
 use tidemill_record::ErrorType;
+use tidemill_record::message_pack::{put_map_header, put_text};
 
 use super::camunda::Sources;
 use super::{ScopeVariables, environment};
@@ -260,7 +261,13 @@ fn assign(
     }
     let mut entries = Entries::default();
     set.into_iter().for_each(|(name, value)| entries.insert(Text::Borrowed(name), value));
-    Value::Context(entries.into()).write_message_pack(out);
+    // Each value is encoded by itself, because the document does not count toward its nesting depth.
+    let entries = tidemill_feel::Context::from(entries).entries();
+    put_map_header(out, entries.len());
+    for (name, value) in entries {
+        put_text(out, &name);
+        value.write_message_pack(out);
+    }
     Ok(branches)
 }
 

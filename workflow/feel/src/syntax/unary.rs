@@ -72,8 +72,11 @@ impl Parser<'_> {
         if self.peek_byte() == b'(' {
             return self.bracketed_tests();
         }
-        let operand = self.comparison()?;
-        Ok(self.as_test(operand, true))
+        // The operand can be a further `in`.
+        self.enter()?;
+        let operand = self.comparison();
+        self.leave();
+        Ok(self.as_test(operand?, true))
     }
 
     /// Parses `(t1, t2)`, or a range that excludes its start: `(1..5]`.

@@ -3,7 +3,7 @@
 use super::{Context, List, TEMPORAL_TEXT_COST, Text, Value};
 use crate::budget;
 use crate::decimal::Decimal;
-use crate::limits::DOCUMENT_DEPTH_MAX;
+use crate::limits::VALUE_DEPTH_MAX;
 use crate::message_pack::{self, Token};
 use crate::temporal::Temporal;
 use std::io::Write;
@@ -31,7 +31,7 @@ impl Value<'_> {
     /// Appends the encoded value. Whole numbers of up to 64 bits become integers, others the nearest 64-bit float.
     /// Temporal values become
     /// strings in the format of `java.time`. Functions and ranges become nil. Lists and contexts that came from a
-    /// variable are copied unchanged.
+    /// variable are copied unchanged. Nesting them deeper than [`VALUE_DEPTH_MAX`] exceeds the budget.
     pub fn write_message_pack(&self, out: &mut Vec<u8>) {
         self.write_at_depth(out, 0);
     }
@@ -46,7 +46,8 @@ impl Value<'_> {
     fn write_at_depth(&self, out: &mut Vec<u8>, depth: u32) {
         budget::charge(16);
         budget::allocate(8);
-        if depth > DOCUMENT_DEPTH_MAX {
+        if depth > VALUE_DEPTH_MAX {
+            budget::exceed(budget::Exceeded::Nesting);
             return message_pack::write_nil(out);
         }
         match self {
@@ -56,7 +57,7 @@ impl Value<'_> {
             Value::String(text) => message_pack::write_string(out, text),
             Value::Temporal(value) => write_temporal(out, *value),
             Value::List(list) => match list.encoded() {
-                Some(bytes) => copy(out, bytes),
+                Some(bytes) => copy(out, bytes, depth),
                 None => {
                     let items = list.items();
                     message_pack::put_array_header(out, items.len());
@@ -66,7 +67,7 @@ impl Value<'_> {
                 }
             },
             Value::Context(context) => match context.encoded() {
-                Some(bytes) => copy(out, bytes),
+                Some(bytes) => copy(out, bytes, depth),
                 None => {
                     let entries = context.entries();
                     message_pack::put_map_header(out, entries.len());
@@ -96,8 +97,12 @@ fn write_number(out: &mut Vec<u8>, number: &Decimal) {
     message_pack::put_float(out, float);
 }
 
-fn copy(out: &mut Vec<u8>, encoded: &[u8]) {
+fn copy(out: &mut Vec<u8>, encoded: &[u8], depth: u32) {
     budget::allocate(encoded.len());
+    // A process that wraps a variable in a loop makes it deeper each time.
+    if depth > 0 && message_pack::is_deeper_than(encoded, (VALUE_DEPTH_MAX - depth) as usize) {
+        budget::exceed(budget::Exceeded::Nesting);
+    }
     out.extend_from_slice(encoded);
 }
 

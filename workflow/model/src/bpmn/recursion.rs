@@ -101,7 +101,7 @@ impl<'a> Calls<'a> {
         }
     }
 
-    /// Follows a token through a scope.
+    /// Follows a token through a scope. No flow leaves its scope, so the nesting of scopes bounds the recursion.
     fn traverse_scope(&self, process: &'a Process, start: ElementIndex) -> Traversal {
         let (mut traversal, mut open) = (Traversal { calls: Vec::new(), ends: true }, vec![start]);
         let mut seen = BTreeSet::from([start]);

@@ -14,6 +14,8 @@ impl Checker<'_> {
         };
         if !activity.is_some_and(is_activity) {
             self.report(node, "Must be attached to an activity");
+        } else if activity.is_some_and(|activity| model.node(activity).parent != model.node(node).parent) {
+            self.report(node, "Must be in the same process or sub-process as its activity");
         }
         let definitions = model.event_definitions(node);
         self.check_listed_flows(node, INCOMING);

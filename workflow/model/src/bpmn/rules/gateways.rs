@@ -56,6 +56,12 @@ impl Checker<'_> {
     pub(super) fn sequence_flow(&mut self, node: NodeId) {
         let model = self.model;
         let end = |attribute| model.attribute(node, attribute).and_then(|id| model.resolve(id));
+        // A flow that leaves its scope would let a sub-process run inside of itself, at any depth.
+        if let (Some(source), Some(target)) = (end("sourceRef"), end("targetRef"))
+            && model.node(source).parent != model.node(target).parent
+        {
+            self.report(node, "Must connect elements of the same process or sub-process");
+        }
         let condition = model.bpmn(node, "conditionExpression").next();
         if let Some(condition) = condition {
             let text = model.text(condition);
