@@ -23,6 +23,8 @@ use super::{CliError, json, output, standby};
 /// Value of the gRPC protocol.
 const HEALTHY: &str = "HEALTHY";
 const LEADER: &str = "LEADER";
+/// The health of a replica whose broker has not responded.
+const DEAD: &str = "DEAD";
 
 /// The time between two requests of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -55,6 +57,10 @@ fn complaint(rows: &[(i32, &str, &str)], partition_count: i32, replica_count: i3
             .map(|(partition, ..)| *partition)
             .collect()
     };
+    let dead = with(&|_, health| health == DEAD);
+    if !dead.is_empty() {
+        return Some(format!("partitions with a replica whose broker is not responding: {}", named(dead)));
+    }
     let unhealthy = with(&|_, health| health != HEALTHY);
     if !unhealthy.is_empty() {
         return Some(format!(
@@ -132,7 +138,7 @@ fn is_transient(error: &CliError) -> bool {
 /// The name of a topic and its topology.
 type Topic = (String, TopologyResponse);
 
-/// The topic of `--topic`, or else all topics with the default one first.
+/// The topic of `--topic`, or else all topics with the default one first. The hints make the replicas confirm their health.
 fn request_topics(connection: &Connection) -> Result<Vec<Topic>, CliError> {
     block_on(async {
         let mut client = connection.client().await?;
@@ -433,6 +439,10 @@ mod tests {
         check(
             &[first, (2, follower, HEALTHY), (2, follower, HEALTHY)],
             Some("partitions without a leader: 2"),
+        );
+        check(
+            &[first, (2, LEADER, PartitionBrokerHealth::Dead.as_str_name()), (2, follower, unhealthy)],
+            Some("partitions with a replica whose broker is not responding: 2"),
         );
         check(&[first], Some("1 of 2 partitions are on brokers that are unavailable"));
     }

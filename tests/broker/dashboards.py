@@ -16,6 +16,8 @@ from tests.harness import ORDER, ROOT, Broker, Suite, eventually, expect, tempor
 DASHBOARDS = ROOT / "dashboards"
 # Of Prometheus itself, or only where there are several brokers or certificates.
 ELSEWHERE = {"up", "tidemill_partition_replication_lag", "tidemill_certificate_expiry_timestamp_seconds"}
+# Zeebe's names of values that also fall.
+ZEEBE_GAUGES = {"zeebe_pending_incidents_total", "zeebe_banned_instances_total"}
 # What a scraper adds.
 SCRAPED_LABELS = {"job", "instance"}
 SERIES = re.compile(r"^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? \S+$")
@@ -93,7 +95,10 @@ def everything_is_there():
         eventually("jobs are counted", lambda: broker.metric("tidemill_waiting_jobs") >= 1)
         # A background task publishes the metrics by process, independently of the others.
         eventually("processes are counted", lambda: broker.metric("tidemill_process_running_instances") >= 1)
-        series = series_of(broker.get("/metrics") + standby.get("/metrics"))
+        text = broker.get("/metrics") + standby.get("/metrics")
+        series, types = series_of(text), re.findall(r"^# TYPE (\S+) (\w+)$", text, re.MULTILINE)
+        mistyped = {name for name, kind in types if name.endswith("_total") != (kind == "counter")}
+        expect(mistyped == ZEEBE_GAUGES, f"the names and types of these metrics disagree: {mistyped}")
         asked = list(expressions())
         expect(len(asked) > 50, f"only {len(asked)} expressions were found")
         lacking = [f"{title}: {gap}" for title, text in asked for gap in missing(text, series)]

@@ -1,4 +1,4 @@
-"""Replicas that have lost segments which their logs cannot restore.
+"""Histories that have lost instances which their logs cannot restore, and the reports of that.
 
   python -m tests.history.losses [WORD...]
 """
@@ -7,7 +7,7 @@ import shutil
 import sys
 
 from tests.cluster.metadata import wait_for_problems
-from tests.harness import PROCESSES, Broker, Cluster, Suite, eventually, expect, same
+from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Cluster, Suite, contains, eventually, expect, same
 
 suite = Suite("history losses")
 OPTIONS = {
@@ -57,6 +57,101 @@ def different_losses():
             cluster.wait_until_healthy()
             cluster.transfer(1, broker)
             same((finished(broker), broker.search_page("process-instances", {})["page"]["completeSince"]), (sorted(keys), None))
+        for broker in cluster.brokers:
+            wait_for_problems(broker)
+
+
+def restart(broker, change=lambda: None):
+    broker.stop()
+    change()
+    broker.start()
+
+
+def expect_no_loss(broker):
+    """A search waits for the history, and an acknowledgement lists what was found."""
+    finished(broker)
+    restart(broker)
+    finished(broker)
+    same((broker.json("cluster", "acknowledge-loss")["acknowledged"], broker.health()["problems"]), ([], []))
+
+
+def acknowledge(broker, text):
+    wait_for_problems(broker, "history-loss")
+    broker.fails([text, "acknowledge-loss"], "status")
+    restart(broker)
+    wait_for_problems(broker, "history-loss")
+    contains(broker.run("cluster", "acknowledge-loss").stdout, text)
+    broker.run("status")
+    expect_no_loss(broker)
+
+
+@suite.check("each lost file is a problem until it is acknowledged")
+def lost_files():
+    with Broker(**OPTIONS, standalone=True) as broker:
+        fill([broker])
+        folder = broker.data_dir / "history/1"
+        for lose in (segment(broker, 1).unlink, (folder / "open.db").unlink, lambda: shutil.rmtree(folder)):
+            restart(broker, lose)
+            acknowledge(broker, "has a gap or a corrupt file")
+
+
+@suite.check("a history that is turned on later, or again, has no loss")
+def turned_on():
+    with Broker(**OPTIONS, standalone=True, start=False) as broker:
+        flags = broker.flags
+        for _ in range(2):
+            broker.flags = [*flags, "--history", "off"]
+            broker.start()
+            broker.run("deploy", PROCESSES / "one_task.bpmn")
+            broker.create("one_task", {"type": "work"})
+            compact([broker])
+            broker.flags = [*flags, "--history", "full"]
+            restart(broker)
+            expect(broker.search_page("process-instances", {})["page"]["completeSince"], "there is no gap")
+            expect_no_loss(broker)
+            eventually("the end of the exception", lambda: not (broker.data_dir / "history/off").exists())
+            broker.stop()
+
+
+@suite.check("a history that is ahead of its log is a problem")
+def ahead():
+    with Broker(partitions=1, standalone=True) as broker:
+        broker.run("deploy", PROCESSES / "one_task.bpmn")
+        earlier = broker.directory / "earlier"
+        restart(broker, lambda: shutil.copytree(broker.data_dir, earlier, ignore=shutil.ignore_patterns("history")))
+        for _ in range(20):
+            broker.create("one_task", {"type": "work"})
+        same(len(broker.search("process-instances")), 20)
+        broker.stop()
+        shutil.move(broker.data_dir / "history", earlier)
+        shutil.rmtree(broker.data_dir)
+        earlier.rename(broker.data_dir)
+        broker.start()
+        acknowledge(broker, "was ahead of the log")
+
+
+@suite.check("all brokers report a loss that no replica can repair, but not a log that is copied again")
+def shared_loss():
+    with Cluster(**OPTIONS) as cluster:
+        keys = fill(cluster.brokers)
+        first, second, third = cluster.brokers
+        restart(third, lambda: shutil.rmtree(third.data_dir / "partitions/1"))
+        first.run("status", "--wait", TIMEOUT_SECONDS)
+        cluster.transfer(1, third)
+        same((finished(third), third.json("cluster", "acknowledge-loss")["acknowledged"]), (sorted(keys), []))
+        for broker in cluster.brokers:
+            broker.stop()
+        for broker in cluster.brokers:
+            segment(broker, 1).unlink()
+        cluster.start()
+        for broker in cluster.brokers:
+            wait_for_problems(broker, "history-loss")
+
+        def is_acknowledged():
+            second.run("cluster", "acknowledge-loss")
+            return not any(it.health()["problems"] for it in cluster.brokers)
+
+        eventually("the end of the reports", is_acknowledged)
 
 
 @suite.check("a deletion of an instance that is only in a quarantined file responds with 404, and removes the file")
@@ -88,7 +183,8 @@ def leftover():
         owner.start()
         eventually("the loss", lambda: owner.log_lines("is lost"))
         shutil.move(cluster.directory / "earlier", former.data_dir / "history/1")
-        wait_for_problems(former, "leftover-history")
+        wait_for_problems(former, "leftover-history", "history-loss")
+        former.run("cluster", "acknowledge-loss")
         shutil.rmtree(former.data_dir / "history/1")
         wait_for_problems(former)
 

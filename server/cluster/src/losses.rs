@@ -15,6 +15,11 @@ pub fn loss_entry(broker: BrokerId, subject: impl std::fmt::Display) -> String {
 impl Metadata {
     /// The entry and the description of each loss that is not acknowledged.
     pub fn losses(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.values().filter(|it| it.name.starts_with(LOSS_ENTRIES)).map(|it| (it.name, it.content))
+        self.with_prefix(LOSS_ENTRIES)
+    }
+
+    /// The name and the content of each entry whose name has this prefix.
+    pub fn with_prefix(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &str)> {
+        self.values().filter(move |it| it.name.starts_with(prefix)).map(|it| (it.name, it.content))
     }
 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A frame has an 8-byte call id, then the message. An empty response is a refusal: the peer does not offer the service,
-//! or its queue is full. Lost frames are not retransmitted, so the caller times out.
+//! or its queue is full. Lost frames are not retransmitted. A call fails when its connection ends, and otherwise times out.
 
 use std::collections::HashMap;
 use std::marker::PhantomData;
@@ -50,6 +50,8 @@ pub enum ServiceId {
     Settings,
     /// Lookups by key in the history, from feature level 0.5 on. Its requests start with the byte 7.
     Lookup,
+    /// The current state of a broker's replicas. Its requests start with the byte 8, and release 0.5 refuses them.
+    Replicas,
 }
 
 impl ServiceId {
@@ -63,6 +65,7 @@ impl ServiceId {
             Self::Exporters => &[5],
             Self::Settings => &[6],
             Self::Lookup => &[7],
+            Self::Replicas => &[8],
         }
     }
 
@@ -75,6 +78,7 @@ impl ServiceId {
             Self::Exporters,
             Self::Settings,
             Self::Lookup,
+            Self::Replicas,
         ]
         .into_iter()
         .find(|id| request.starts_with(id.prefix()))
@@ -122,6 +126,9 @@ pub enum CallError {
     /// No response came in time.
     #[error("the request timed out")]
     TimedOut,
+    /// The connection has ended, or could not be established. The peer may have handled the request.
+    #[error("the connection to the broker was lost")]
+    Disconnected,
     /// The response is invalid.
     #[error("cannot decode the response: {0}")]
     Unreadable(#[source] tidemill_core::Cause),
@@ -138,6 +145,16 @@ pub struct OutboundFrame {
 }
 
 type Inbound = (BrokerId, CallId, Vec<u8>);
+type Outcome = Result<Vec<u8>, CallError>;
+
+/// The state of the connection to a broker. Its number changes whenever frames may have been lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    /// Frames wait for a connection, and are dropped if the attempt fails.
+    Connecting(u64),
+    /// Frames are sent.
+    Open(u64),
+}
 
 /// A broker's client and server for peer requests.
 pub struct PeerRpc {
@@ -145,8 +162,8 @@ pub struct PeerRpc {
     waker: Waker,
     /// `None` once the broker stops.
     services: Mutex<Option<HashMap<ServiceId, SyncSender<Inbound>>>>,
-    /// The open calls, each with its response once that has arrived.
-    calls: Mutex<HashMap<CallId, Option<Vec<u8>>>>,
+    /// The open calls, each with its outcome once that is known.
+    calls: Mutex<HashMap<CallId, Option<Outcome>>>,
     responded: Condvar,
     next_call: AtomicU64,
 }
@@ -155,6 +172,8 @@ pub struct PeerRpc {
 pub struct PeerRpcPort {
     rpc: Arc<PeerRpc>,
     outbound: Receiver<OutboundFrame>,
+    /// The open calls whose requests were sent.
+    sent: Vec<(CallId, BrokerId, Link)>,
 }
 
 /// A call in progress. Dropping it discards the response.
@@ -176,7 +195,7 @@ impl PeerRpc {
             responded: Condvar::new(),
             next_call: AtomicU64::new(1),
         });
-        (rpc.clone(), PeerRpcPort { rpc, outbound })
+        (rpc.clone(), PeerRpcPort { rpc, outbound, sent: Vec::new() })
     }
 
     /// Sends a request without waiting for its response.
@@ -229,7 +248,7 @@ impl PeerRpc {
     fn complete(&self, id: CallId, response: &[u8]) {
         // The caller may have timed out.
         if let Some(call) = locked(&self.calls).get_mut(&id) {
-            *call = Some(response.to_vec());
+            *call = Some(Ok(response.to_vec()));
         }
         self.responded.notify_all();
     }
@@ -246,7 +265,7 @@ impl<R: PeerRequest> Call<'_, R> {
             .responded
             .wait_timeout_while(locked(&self.rpc.calls), timeout, |calls| calls[&self.id].is_none());
         let response = waited.unwrap_or_else(PoisonError::into_inner).0.remove(&self.id).flatten();
-        match response.ok_or(CallError::TimedOut)? {
+        match response.unwrap_or(Err(CallError::TimedOut))? {
             bytes if bytes.is_empty() => Err(CallError::Refused),
             bytes => R::decode_response(bytes).map_err(|error| CallError::Unreadable(error.into())),
         }
@@ -263,6 +282,32 @@ impl PeerRpcPort {
     /// The frames that wait to be sent.
     pub fn outbound(&self) -> impl Iterator<Item = OutboundFrame> + '_ {
         self.outbound.try_iter()
+    }
+
+    /// Ties the call of a frame that was sent to the state of its connection.
+    pub fn on_sent(&mut self, frame: &OutboundFrame, link: Link) {
+        if let (PeerFrameKind::Question, Some(id)) = (frame.kind, frame.bytes.first_chunk()) {
+            self.sent.push((*id, frame.broker, link));
+        }
+    }
+
+    /// Fails the calls whose connection has ended, so that they do not wait for their timeouts.
+    pub fn fail_disconnected(&mut self, link_to: impl Fn(BrokerId) -> Link) {
+        if self.sent.is_empty() {
+            return;
+        }
+        let mut calls = locked(&self.rpc.calls);
+        self.sent.retain_mut(|(id, broker, link)| {
+            let Some(outcome @ None) = calls.get_mut(id) else { return false };
+            let before = std::mem::replace(link, link_to(*broker));
+            let is_intact =
+                before == *link || matches!((before, *link), (Link::Connecting(_), Link::Open(_)));
+            if !is_intact {
+                *outcome = Some(Err(CallError::Disconnected));
+                self.rpc.responded.notify_all();
+            }
+            is_intact
+        });
     }
 
     /// Fails the call of a frame that could not be sent.
@@ -335,5 +380,22 @@ mod tests {
             Err(CallError::TimedOut)
         ));
         assert!(locked(&client.calls).is_empty());
+    }
+
+    #[test]
+    fn a_call_fails_when_its_connection_ends() {
+        use Link::{Connecting, Open};
+        let (client, mut port) = PeerRpc::new(tidemill_core::wake::waker().unwrap().1);
+        let mut fails = |first: Link, later: &[Link]| {
+            let call = client.call(BrokerId(1), &Double(1));
+            let frame = port.outbound.recv().unwrap();
+            port.on_sent(&frame, first);
+            later.iter().for_each(|link| port.fail_disconnected(|_| *link));
+            matches!(call.wait(Duration::ZERO), Err(CallError::Disconnected))
+        };
+        assert!(!fails(Open(1), &[Open(1)]) && !fails(Connecting(3), &[Connecting(3), Open(1), Open(1)]));
+        assert!(fails(Open(1), &[Open(2)]) && fails(Open(1), &[Connecting(1)]));
+        assert!(fails(Connecting(3), &[Connecting(4)]) && fails(Connecting(3), &[Open(1), Open(2)]));
+        assert!(port.sent.is_empty());
     }
 }

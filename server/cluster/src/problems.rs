@@ -40,11 +40,15 @@ pub enum Problem {
     DataLoss,
     /// The history of a partition that has moved away is kept, because its replicas lack a part of it.
     LeftoverHistory,
+    /// The history has lost instances that neither the log nor a replica can restore.
+    HistoryLoss,
+    /// The engine's clock is pinned or shifted, although the broker does not allow that.
+    ControlledClock,
 }
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
@@ -61,6 +65,8 @@ impl Problem {
         Self::DuplicateNode,
         Self::DataLoss,
         Self::LeftoverHistory,
+        Self::HistoryLoss,
+        Self::ControlledClock,
     ];
 
     /// The name in JSON and in metric labels.
@@ -82,6 +88,8 @@ impl Problem {
             Self::DuplicateNode => "duplicate-node",
             Self::DataLoss => "data-loss",
             Self::LeftoverHistory => "leftover-history",
+            Self::HistoryLoss => "history-loss",
+            Self::ControlledClock => "controlled-clock",
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The topology of the cluster, as the gateway reports it to clients.
 
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 use crate::topics::Topic;
 
@@ -8,6 +8,11 @@ use crate::topics::Topic;
 pub trait TopologySource: Send + Sync {
     /// The current topology.
     fn topology(&self) -> Topology;
+    /// Passes a topology to `done` in which the replicas of these partitions are healthy only if they have confirmed that
+    /// after this call. It drops `done` if too many calls are waiting.
+    fn confirm(&self, _partitions: Vec<PartitionId>, done: Box<dyn FnOnce(Topology) + Send>) {
+        done(self.topology());
+    }
     /// Number of this broker.
     fn broker_id(&self) -> BrokerId;
     /// Whether this broker is healthy, for the health checks.

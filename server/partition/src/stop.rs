@@ -16,6 +16,8 @@ use crate::membership::ReplicaState;
 const HAND_OVER_NS_MAX: u64 = 2_000_000_000;
 /// The part of that timeout in which the leader commits its log and delivers the responses before it chooses a target.
 const DRAIN_NS_MAX: u64 = 500_000_000;
+/// Replaces the start time of a transfer whose outcome has been logged.
+const HAND_OVER_ENDED: u64 = u64::MAX;
 /// Added to the random seed for the next start. Multiples of the golden ratio take long to repeat.
 const SEED_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -35,7 +37,11 @@ impl Partition {
         };
         let waited_ns = now_ns.saturating_sub(since_ns);
         self.refuse_waiting();
+        if since_ns == HAND_OVER_ENDED {
+            return true;
+        }
         if waited_ns >= HAND_OVER_NS_MAX {
+            self.leaving_since_ns = Some(HAND_OVER_ENDED);
             tracing::warn!(
                 partition = partition.get(),
                 leads,
@@ -48,6 +54,7 @@ impl Partition {
             if let Some(broker) = leader.broker() {
                 let (broker, ms) = (broker.get(), waited_ns / 1_000_000);
                 tracing::info!(partition = partition.get(), broker, ms, "leadership transferred");
+                self.leaving_since_ns = Some(HAND_OVER_ENDED);
             }
             return leader.is_some();
         }

@@ -5,8 +5,8 @@ use std::sync::mpsc::Receiver;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::shard::Context;
 use tidemill_core::time::Now;
-use tidemill_net::Adoption;
 use tidemill_net::gossip::RoleKind;
+use tidemill_net::{Adoption, PeerHub};
 use tidemill_raft::NodeId;
 use tidemill_record::frame::{FrameKind, RefusalFrame};
 use tidemill_record::value::Value;
@@ -17,7 +17,7 @@ use super::peer_inbox::PeerInbox;
 use super::{BrokerShard, PartitionMetrics};
 use crate::memory::MemoryWatch;
 use tidemill_cluster::peer_frames::PeerFrameKind;
-use tidemill_cluster::peer_rpc::PeerRpcPort;
+use tidemill_cluster::peer_rpc::{Link, PeerRpcPort};
 use tidemill_cluster::{Condition, GossipDriver, GossipSettings, HostNames, HubMetrics, LaggingReplica};
 
 /// How long shutdown waits for the peer connections to close.
@@ -26,6 +26,10 @@ const CLOSING_NS: u64 = 500_000_000;
 fn with_broker_id(replica: tidemill_partition::LaggingReplica) -> Option<LaggingReplica> {
     let tidemill_partition::LaggingReplica { node, missing_entries, is_reachable } = replica;
     Some(LaggingReplica { broker: node.broker()?, missing_entries, is_reachable })
+}
+
+fn link_to(hub: &PeerHub, broker: BrokerId) -> Link {
+    hub.losses(broker.node()).map_or_else(|| Link::Connecting(hub.send_failures(broker.node())), Link::Open)
 }
 
 /// The cluster state of one shard, except for its connections.
@@ -167,10 +171,12 @@ impl BrokerShard {
         {
             gossip.on_turn(&mut remote.hub, now_ns / 1_000_000);
         }
-        if let Some(port) = &cluster.rpc_port {
-            for frame in port.outbound() {
-                if remote.hub.send(frame.broker.node(), 0, frame.kind.number(), &[&frame.bytes]).is_err() {
-                    port.on_send_failure(&frame);
+        if let Some(port) = &mut cluster.rpc_port {
+            port.fail_disconnected(|broker| link_to(&remote.hub, broker));
+            for frame in Vec::from_iter(port.outbound()) {
+                match remote.hub.send(frame.broker.node(), 0, frame.kind.number(), &[&frame.bytes]) {
+                    Ok(()) => port.on_sent(&frame, link_to(&remote.hub, frame.broker)),
+                    Err(_) => port.on_send_failure(&frame),
                 }
             }
         }

@@ -46,8 +46,31 @@ pub enum ShardOrder {
     Rollback(RollbackNotice, Sender<()>),
     /// Report the next position of each partition that this shard leads, and then drop the sender.
     LogEnds(Sender<(PartitionId, i64)>),
+    /// Publish the roles, report the progress of each replica, and then drop the sender.
+    Progress(Sender<ReplicaProgress>),
     /// Run a step of a backup's cut, and report the status of the partitions that this shard leads.
     Cut(CutStep, Sender<Vec<LeaderStatus>>),
+}
+
+/// The state of a replica's log.
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplicaProgress {
+    /// The number of the partition.
+    pub partition: u32,
+    /// The replica's term.
+    pub term: u64,
+    /// Whether it leads in that term.
+    pub is_leader: bool,
+    /// The last index that it knows to be committed.
+    pub committed: u64,
+    /// The last index that it has.
+    pub last: u64,
+}
+
+/// Whether a partition was ever restored, forced or failed over; `None` while it has had no known leader.
+pub fn has_later_generation(view: &tidemill_cluster::ClusterView, partition: PartitionId) -> Option<bool> {
+    view.leaders().leader(partition).map(|(_, term)| generation_of(Term::new(term)) > 0)
 }
 
 /// The channel for orders to one shard.
@@ -191,6 +214,20 @@ impl BrokerShard {
                 for partition in self.partitions.iter().filter(leads) {
                     // The receiver is gone if the broker is stopping.
                     let _ = ends.send((partition.id(), partition.engine().next_position()));
+                }
+            }
+            ShardOrder::Progress(replicas) => {
+                self.publish_roles();
+                for partition in &self.partitions {
+                    let committed = partition.committed_index();
+                    // The requester may have timed out.
+                    let _ = replicas.send(ReplicaProgress {
+                        partition: partition.id().get(),
+                        term: partition.leadership().term.get(),
+                        is_leader: partition.is_serving(),
+                        committed,
+                        last: partition.journal().last_index().get().max(committed),
+                    });
                 }
             }
             ShardOrder::Cut(step, done) => {

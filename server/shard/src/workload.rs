@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
-use tidemill_core::metrics::{Gauge, Registry, SeriesLimit};
+use tidemill_core::metrics::{Counter, Gauge, Registry, SeriesLimit};
 use tidemill_engine::state::{JobRow, NumberRow, State};
 use tidemill_engine::table::{Registry as _, text_hash_wide};
 use tidemill_partition::Partition;
@@ -23,7 +23,18 @@ const JOBS_PER_SAMPLE_MAX: usize = 5_000;
 /// The most process definitions whose instances one sample adds up.
 const DEFINITIONS_PER_SAMPLE_MAX: usize = 5_000;
 
-const GAUGES: [(&str, &str); 21] = [
+const COUNTERS: [(&str, &str); 4] = [
+    ("zeebe_snapshot_count_total", "Snapshots taken by this replica since the broker started."),
+    ("tidemill_checkpoints_total", "Checkpoints taken by this replica since the broker started."),
+    (
+        "tidemill_journal_writes_total",
+        "Batches that this replica has written to its log since the broker started.",
+    ),
+    ("tidemill_journal_entry_bytes_total", "Size of the entries in those batches, without padding."),
+];
+
+/// Two of Zeebe's names end in `_total`, although their values also fall.
+const GAUGES: [(&str, &str); 17] = [
     ("atomix_role", "Role of this broker in the partition: 3 for leader, 1 for follower, 0 for inactive."),
     ("zeebe_health", "1 if this replica of the partition is healthy, 0 otherwise."),
     ("atomix_partition_raft_commit_index", "Index of the last committed log entry."),
@@ -31,14 +42,7 @@ const GAUGES: [(&str, &str); 21] = [
     ("atomix_non_committed_entries", "Log entries that are not committed yet."),
     ("zeebe_log_appender_last_appended_position", "Position of the last record in the log."),
     ("zeebe_stream_processor_last_processed_position", "Position of the last record applied to the state."),
-    ("zeebe_snapshot_count_total", "Snapshots taken by this replica since the broker started."),
     ("zeebe_snapshot_size_bytes", "Size of the newest snapshot."),
-    ("tidemill_checkpoints_total", "Checkpoints taken by this replica since the broker started."),
-    (
-        "tidemill_journal_writes_total",
-        "Batches that this replica has written to its log since the broker started.",
-    ),
-    ("tidemill_journal_entry_bytes_total", "Size of the entries in those batches, without padding."),
     // Only the leader reports the remaining gauges, so that sums over brokers are correct.
     ("zeebe_backpressure_requests_limit", "Maximum number of uncommitted entries on the leader."),
     ("zeebe_backpressure_inflight_requests_count", "Uncommitted entries on the leader."),
@@ -69,6 +73,8 @@ pub struct PartitionMetrics {
 struct PartitionGauges {
     tables: Tables,
     gauges: [Gauge; GAUGES.len()],
+    /// Each has the replica's count at the last sample.
+    counters: [(Counter, u64); COUNTERS.len()],
     instances: Instances,
     jobs: WaitingJobs,
 }
@@ -149,7 +155,7 @@ impl PartitionMetrics {
         let is_gone = |id: &PartitionId| partitions.iter().all(|partition| partition.id() != *id);
         for (id, series) in self.partitions.extract_if(.., |id, _| is_gone(id)) {
             let id = id.to_string();
-            for (name, _) in GAUGES {
+            for (name, _) in GAUGES.into_iter().chain(COUNTERS) {
                 self.registry.remove(name, &labels(name, &id));
             }
             for table in series.tables.0.keys() {
@@ -177,6 +183,8 @@ impl PartitionGauges {
         Self {
             tables: Tables::default(),
             gauges: GAUGES.map(gauge),
+            counters: COUNTERS
+                .map(|(name, help)| (registry.counter(name, help, &labels(name, &partition)), 0)),
             instances: Instances::default(),
             jobs: WaitingJobs::default(),
         }
@@ -199,12 +207,15 @@ impl PartitionGauges {
             waiting,
             journal.next_position().get() - 1,
             engine.next_position() - 1,
-            number(snapshots.taken_count),
             number(snapshots.newest_bytes),
-            number(snapshots.checkpoint_count),
-            number(journal.status().block_count),
-            number(journal.status().stored_bytes),
         ];
+        let written = journal.status();
+        let counts =
+            [snapshots.taken_count, snapshots.checkpoint_count, written.block_count, written.stored_bytes];
+        for ((counter, sampled), count) in self.counters.iter_mut().zip(counts) {
+            // A replica that is opened again counts from zero.
+            counter.add(count.checked_sub(std::mem::replace(sampled, count)).unwrap_or(count));
+        }
         let of_leader = [
             UNCOMMITTED_ENTRY_COUNT_MAX as i64,
             waiting,

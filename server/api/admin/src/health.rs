@@ -104,10 +104,13 @@ pub fn health(
         let lacks_disk = refuses || !lacking.is_empty() || !full_brokers.is_empty();
         let copying = history.as_ref().map(|history| history.copying()).unwrap_or_default();
         let problems = topology.0.problems().list();
-        // Scripts wait for `UP` before they send requests, which backups and expiring certificates do not affect.
-        let has_problem = problems
-            .keys()
-            .any(|kind| !matches!(kind, Problem::Backups | Problem::LogArchive | Problem::Certificates));
+        // Scripts wait for `UP` before they send requests, which backups, lost history and expiring certificates do not affect.
+        let has_problem = problems.keys().any(|kind| {
+            !matches!(
+                kind,
+                Problem::Backups | Problem::LogArchive | Problem::Certificates | Problem::HistoryLoss
+            )
+        });
         let problems: Vec<_> = problems
             .into_iter()
             .map(|(kind, message)| HealthProblem { kind: kind.name().to_owned(), message })

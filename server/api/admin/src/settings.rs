@@ -55,7 +55,7 @@ impl Change {
 
 /// Without a loss, it has the encoding of release 0.4.
 #[derive(Serialize, Deserialize)]
-struct SettingsRequest(Option<HistoryLoss>);
+pub(crate) struct SettingsRequest(pub(crate) Option<HistoryLoss>);
 
 impl PeerRequest for SettingsRequest {
     const SERVICE: ServiceId = ServiceId::Settings;

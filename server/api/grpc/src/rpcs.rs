@@ -8,7 +8,7 @@ use tidemill_dispatch::auth::Operation;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::Command;
 use tidemill_dispatch::tenant::Tenants;
-use tidemill_dispatch::{ApiError, Event, call, hints, topics};
+use tidemill_dispatch::{ApiError, ErrorCode, Event, call, hints, topics};
 use tidemill_identity::Requirement;
 use tonic::Response;
 
@@ -144,10 +144,19 @@ async fn publish_message(
     Ok(response)
 }
 
-/// The topology of the topic that the metadata names, or of the default topic.
+/// The topology of the topic that the metadata names, or of the default topic. With hints, as `tidemill status` requests
+/// it, the replicas confirm their health first.
 async fn topology(_: TopologyRequest, Call { context, shared }: Call) -> Reply<TopologyResponse> {
     let topic = topics::choose(&context, Tenants::None, 0)?;
-    let mut response = Response::new(responses::topology(shared.topology.topology().of_topic(&topic)));
+    let topology = if context.options.hints {
+        let (done, confirmed) = tokio::sync::oneshot::channel();
+        shared.topology.confirm(topic.partitions().collect(), Box::new(move |it| drop(done.send(it))));
+        let busy = "Too many requests for the status are waiting; try again later";
+        confirmed.await.map_err(|_| ApiError::new(ErrorCode::Unavailable, busy))?
+    } else {
+        shared.topology.topology()
+    };
+    let mut response = Response::new(responses::topology(topology.of_topic(&topic)));
     if context.options.hints
         && let Some(next) = topics::visible(&context.principal).iter().find(|it| it.first() > topic.first())
         && let Ok(name) = next.name.parse()

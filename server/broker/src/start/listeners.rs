@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use tidemill_admin::health::{self, BrokerFacts};
 use tidemill_admin::{
-    BrokerHistory, Certificates, ClusterSettings, DeletionPreview, backups, sinks, stages, standby,
+    BrokerHistory, Certificates, ClusterSettings, DeletionPreview, HistoryLosses, backups, sinks, stages,
+    standby,
 };
 use tidemill_cluster::{ClusterView, ViewTopology};
 use tidemill_core::exit::{ExitCode, Fatal};
@@ -161,7 +162,8 @@ pub(super) fn open(
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
-    let coordinator = Coordinator::new(backup, view.clone(), rpc.clone(), registry);
+    let coordinator =
+        Coordinator::new(backup, view.clone(), rpc.clone(), consumers.metadata.clone(), registry);
     let (history, sinks) = (consumers.history.clone(), consumers.sinks.clone());
     let settings = ClusterSettings::start(
         (crate::config::given(&config.settings), directory.identity().is_candidate()),
@@ -188,7 +190,14 @@ pub(super) fn open(
         .map_err(unusable)?;
     loggers::declare(&mut routes);
     tidemill_admin::config::declare(&mut routes, &settings);
-    tidemill_admin::losses::declare(&mut routes, view.clone(), consumers.metadata.clone());
+    let history_losses = HistoryLosses::start(
+        (view.clone(), consumers.metadata.clone()),
+        (consumers.history.clone(), consumers.sinks.clone()),
+        clock.clone(),
+    )
+    .map_err(|error| no_thread("history-losses", &error))?;
+    let others = (history_losses, coordinator.clone());
+    tidemill_admin::losses::declare(&mut routes, view.clone(), consumers.metadata.clone(), others);
     sinks::declare(&mut routes, &consumers.exporters, &consumers.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
@@ -208,7 +217,7 @@ pub(super) fn open(
         metrics: health::metrics(view.clone(), registry.clone()),
         health: health::health(
             facts(config, machine, directory),
-            topology.clone(),
+            topology,
             registry.clone(),
             move || loading.percents(),
             (copying, coordinator, certificates),
@@ -219,7 +228,7 @@ pub(super) fn open(
         audit: audit.map_err(|error| no_thread("rpc-audit", &error))?.map(|search| search as _),
     };
     let parts = HttpParts { backends, routes };
-    let opened = Gateway::start(setup, threads, Arc::new(topology), Some(parts), registry);
+    let opened = Gateway::start(setup, threads, wiring.topology, Some(parts), registry);
     opened.map_err(|error| Fatal::new(ExitCode::Port, format!("cannot open the client endpoints: {error}")))
 }
 

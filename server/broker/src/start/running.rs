@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tidemill_admin::{ClusterRoutes, Records};
+use tidemill_admin::{ClusterRoutes, ConfirmedTopology, Records};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, MetadataWriter};
 use tidemill_connectors::Connectors;
@@ -44,6 +44,7 @@ pub struct Running {
     endpoints: Option<GatewayHandle>,
     connectors: Option<Connectors>,
     view: Arc<ClusterView>,
+    topology: Arc<ConfirmedTopology>,
     /// The peer port, while it is open.
     peer_port: Option<ListenerThread>,
     /// The reconciler and other periodic work.
@@ -56,6 +57,7 @@ pub(super) struct Wiring {
     /// The rings of each gateway thread.
     pub(super) gateways: Vec<GatewaySide>,
     pub(super) routes: ClusterRoutes,
+    pub(super) topology: Arc<ConfirmedTopology>,
     pub(super) clock: Clock,
     pub(super) registry: Registry,
     pub(super) records: Records,
@@ -70,6 +72,10 @@ pub(super) struct Wiring {
 impl Running {
     pub(super) fn view(&self) -> &Arc<ClusterView> {
         &self.view
+    }
+
+    pub(super) fn topology(&self) -> &ConfirmedTopology {
+        &self.topology
     }
 
     /// The shards' turn counters, for the watchdog.
@@ -153,6 +159,9 @@ impl Running {
         let (journals, documents) =
             (records.clone(), super::documents::start(config, directory, &view, (&clock, &registry))?);
         config.backup.iter().for_each(|store| store.start_probe());
+        let topology =
+            ConfirmedTopology::start(view.clone(), clustering.rpc.clone(), orders.clone(), clock.clone());
+        let topology = Arc::new(topology.map_err(|error| no_thread("confirmation", &error))?);
         let backup = Participant::new(
             config.backup.clone(),
             orders,
@@ -171,6 +180,7 @@ impl Running {
         let parts = Wiring {
             gateways,
             routes,
+            topology: topology.clone(),
             clock,
             registry,
             records,
@@ -187,6 +197,7 @@ impl Running {
             endpoints: None,
             connectors: None,
             view,
+            topology,
             peer_port,
             tasks: [reconciler, files].into_iter().chain(sink_tasks).chain(monitors).collect(),
             consumers: parts.consumers.clone(),

@@ -121,6 +121,7 @@ impl Dormant {
             (config.stop.clone(), config.metrics.turns.clone(), Arc::clone(&plan.machine));
         // A development broker shares its machine with other programs.
         let is_pinned = count_max(&plan.config) <= core_count() && plan.config.settings.development.is_none();
+        let is_clock_controlled = plan.config.settings.controlled_clock();
         let (cpu, reservation) = is_pinned.then(reserve_cpu).flatten().unzip();
         tracing::debug!(shard = number, cpu, "starting a shard");
         let thread = spawn_pinned(&format!("shard-{number}"), cpu, move |pinned| {
@@ -131,6 +132,7 @@ impl Dormant {
             let io = machine::open(&machine.io)?;
             let app = BrokerShard::new(Vec::new(), outbound, gateway_count, disk_space).awaiting(loading);
             let app = app.with_orders(orders).with_workload(workload).with_memory(memory);
+            let app = app.with_controlled_clock(is_clock_controlled);
             let app = match part {
                 Some((part, requests)) => app.with_cluster(part).with_requests(requests),
                 None => app,

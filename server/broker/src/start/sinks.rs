@@ -92,6 +92,11 @@ impl LogConsumers {
         for name in [HISTORY, AUDIT] {
             restrict(&config.data_dir.join(name));
         }
+        // The files fall behind while the history is off, and a new history starts with what the logs still have.
+        let folder = config.data_dir.join(HISTORY);
+        if policy.mode.is_some() != folder.exists() {
+            tidemill_history::note_off(&folder);
+        }
         let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
         for mask in policy.masks.masked.iter().chain(&policy.masks.left_out).filter(is_doubtful) {
             tracing::warn!(

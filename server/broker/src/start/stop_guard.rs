@@ -1,11 +1,11 @@
 //! Delays a requested stop while it would cost a partition its quorum.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use tidemill_cluster::topology::{Health, TopologySource};
-use tidemill_cluster::{ClusterView, ViewTopology, joined};
+use tidemill_cluster::topology::{Health, Topology, TopologySource};
+use tidemill_cluster::{ClusterView, joined};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 
@@ -22,8 +22,12 @@ fn is_needed(others: &[Option<Health>]) -> bool {
     reachable_count >= quorum && healthy_count < quorum.min(others.len())
 }
 
-fn dependent_partitions(view: &Arc<ClusterView>) -> Vec<PartitionId> {
-    let (brokers, own) = (ViewTopology(Arc::clone(view)).topology().brokers, view.broker_id());
+fn dependent_partitions(view: &ClusterView, topology: &dyn TopologySource) -> Vec<PartitionId> {
+    let voting = Vec::from_iter(view.map().partitions().filter(|it| view.is_voting(*it)));
+    let (done, confirmed) = channel();
+    topology.confirm(voting.clone(), Box::new(move |it| drop(done.send(it))));
+    let Ok(Topology { brokers, .. }) = confirmed.recv() else { return voting };
+    let own = view.broker_id();
     let replicas = brokers.iter().flat_map(|it| {
         it.partitions.iter().map(|replica| ((it.node_id, replica.partition_id), replica.health))
     });
@@ -34,19 +38,24 @@ fn dependent_partitions(view: &Arc<ClusterView>) -> Vec<PartitionId> {
             let starting = brokers.iter().any(|it| it.node_id == broker).then_some(Health::Unhealthy);
             health.get(&(broker, partition.get())).copied().or(starting)
         });
-        view.is_voting(*partition) && is_needed(&Vec::from_iter(others))
+        is_needed(&Vec::from_iter(others))
     };
-    view.map().partitions().filter(depends).collect()
+    voting.into_iter().filter(depends).collect()
 }
 
 /// Returns when the broker may stop, or after `patience_seconds`.
-pub(super) fn wait(view: &Arc<ClusterView>, patience_seconds: u32, supervisor: &Supervisor) {
+pub(super) fn wait(
+    view: &ClusterView,
+    topology: &dyn TopologySource,
+    patience_seconds: u32,
+    supervisor: &Supervisor,
+) {
     if patience_seconds == 0 {
         return;
     }
     let (clock, mut is_logged) = (Clock::system(), false);
     let deadline_ns = clock.monotonic_ns() + u64::from(patience_seconds) * 1_000_000_000;
-    while let partitions @ [_, ..] = &dependent_partitions(view)[..] {
+    while let partitions @ [_, ..] = &dependent_partitions(view, topology)[..] {
         let partitions = joined(partitions);
         // No replica can return to a broker whose name is gone, as when a Helm release is uninstalled.
         let deleted = view.is_name_deleted().then_some("this broker's host name was deleted");

@@ -36,6 +36,7 @@ mod history;
 mod holes;
 pub mod limits;
 mod list_items;
+mod losses;
 mod policy;
 mod process_metrics;
 mod projector;
@@ -55,6 +56,7 @@ mod values;
 
 pub use contents::{ContentRow, Contents};
 pub use history::{Cluster, History};
+pub use losses::{Divergence, Losses, note_off};
 pub use policy::{Policy, PolicySource};
 pub use process_metrics::ProcessMetrics;
 pub use query::{ElementIncident, ElementSummary, Span};

@@ -109,6 +109,21 @@ impl Store {
         }
     }
 
+    /// Whether it is uninitialized, or has the data of backups without any backup. Deleting all backups leaves neither state.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn is_blank(&self) -> Result<bool, BackupError> {
+        let is_vacant = || {
+            Ok::<_, BackupError>(self.list("backups")?.is_empty() && crate::lock::current(self)?.is_none())
+        };
+        // The second check excludes a backup that has begun in between.
+        Ok(match self.marker()? {
+            None => self.list("backups")?.is_empty(),
+            Some(_) => is_vacant()? && !self.list("chunks")?.is_empty() && is_vacant()?,
+        })
+    }
+
     /// Fails unless a broker has written to this store with the same key.
     pub(crate) fn require_prepared(&self) -> Result<(), BackupError> {
         let message =

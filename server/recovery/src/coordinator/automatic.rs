@@ -151,7 +151,7 @@ impl Coordinator {
         let leads = self.view.own_term(PartitionId::CATALOG).is_some();
         let is_responsible = leads || schedule.has_gap(now_ms);
         let is_needed = corrupt.is_some() || schedule.purpose(now_ms).is_some();
-        if !is_needed || !is_responsible || !self.may_coordinate() {
+        if !is_needed || !is_responsible || !self.may_coordinate() || self.monitor.is_store_lost() {
             return Ok(false);
         }
         let stored = StoreContents::read(&*self.local.open_store()?, self.view.cluster_id())?;

@@ -8,7 +8,7 @@ use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
 use tidemill_backup::{BackupError, BackupId, BackupMetadata, Creation, Cut, Overview, Store};
 use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
-use tidemill_cluster::{ClusterView, Lineage};
+use tidemill_cluster::{ClusterView, Lineage, MetadataWriter};
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
@@ -67,6 +67,7 @@ pub struct Coordinator {
     pub(super) view: Arc<ClusterView>,
     /// `None` for a standalone broker.
     rpc: Option<Arc<PeerRpc>>,
+    pub(super) metadata: MetadataWriter,
     /// The current store operation. With only one at a time, any other lock in this broker's name must be stale.
     busy: Mutex<Option<String>>,
     pub(super) monitor: Monitor,
@@ -110,10 +111,11 @@ impl Coordinator {
         local: Arc<Participant>,
         view: Arc<ClusterView>,
         rpc: Option<Arc<PeerRpc>>,
+        metadata: MetadataWriter,
         registry: &Registry,
     ) -> Arc<Self> {
         let monitor = Monitor::new(local.settings.as_ref().map(|_| registry));
-        Arc::new(Self { local, view, rpc, busy: Mutex::default(), monitor })
+        Arc::new(Self { local, view, rpc, metadata, busy: Mutex::default(), monitor })
     }
 
     /// Whether this broker is creating or deleting a backup.
@@ -259,7 +261,10 @@ impl Coordinator {
         let store = self.local.open_store()?;
         self.check_owner(&store)?;
         self.check_documents()?;
+        self.require_catalog()?;
+        self.check_not_lost(&store)?;
         let creation = Creation::begin(&store, id, &self.lock_owner())?;
+        self.note_store_used();
         let covered_ms = self.local.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
         let cut = cut(&mut &*self)
             .context("cannot take a consistent cut of the partitions")

@@ -16,6 +16,7 @@ mod archiving;
 mod automatic;
 mod creation;
 mod history;
+mod lost_store;
 mod messages;
 mod monitor;
 mod other_writers;

@@ -45,6 +45,8 @@ pub(super) struct Monitor {
     failure: Mutex<Option<(i64, String)>>,
     /// The newest readable backup, if the store needs a repair.
     corrupt_backup: Mutex<Option<Option<BackupId>>>,
+    /// Describes the store if it has lost the cluster's backups.
+    pub(super) loss: Mutex<Option<String>>,
     failure_count: Option<Counter>,
     is_outdated: AtomicBool,
 }
@@ -57,6 +59,7 @@ impl Monitor {
             recoverability: Mutex::default(),
             failure: Mutex::default(),
             corrupt_backup: Mutex::default(),
+            loss: Mutex::default(),
             failure_count: registry.map(|it| it.counter("tidemill_backup_failures_total", help, &[])),
             is_outdated: AtomicBool::new(true),
         }
@@ -77,6 +80,10 @@ impl Monitor {
     /// If objects are missing or corrupt: the newest readable backup at the time of that finding.
     pub(super) fn corrupt_backup(&self) -> Option<Option<BackupId>> {
         *locked(&self.corrupt_backup)
+    }
+
+    pub(super) fn is_store_lost(&self) -> bool {
+        locked(&self.loss).is_some()
     }
 
     /// Makes the monitor read the store again at its next poll.
@@ -103,6 +110,8 @@ struct Watch {
     refresh_ns: u64,
     /// The earliest time at which the content of objects is verified again, monotonic ns.
     scrub_ns: u64,
+    /// Whether the catalog was confirmed at the last read, and whether it said that the cluster has used the store.
+    catalog: (bool, bool),
     scrubber: Scrubber,
     other_writers: OtherWriters,
     divergence: DivergenceCheck,
@@ -134,13 +143,16 @@ impl Coordinator {
         let mut watch = Watch { archiving_ms: i64::MAX, since_ms: i64::MAX, ..Watch::default() };
         Task::start_for("backup-monitor", self, move |coordinator| {
             let now = coordinator.local.clock.now();
+            let catalog = (coordinator.view.catalog().is_confirmed(), coordinator.has_used_store());
             let is_due = || {
                 coordinator.monitor.is_outdated.swap(false, Ordering::Relaxed)
                     || now.monotonic_ns >= watch.refresh_ns
+                    || catalog != watch.catalog
             };
             if coordinator.view.candidate().is_none() && is_due() {
                 (watch.refresh_ns, watch.since_ms) =
                     (now.monotonic_ns + REFRESH_NS, watch.since_ms.min(now.wall.ms()));
+                watch.catalog = catalog;
                 coordinator.refresh(&mut watch, now);
                 let found = coordinator.monitor.recoverability();
                 for (gauge, ms) in gauges.iter().zip([found.last_backup_ms, found.restorable_ms]) {
@@ -162,6 +174,14 @@ impl Coordinator {
         // Another upgraded cluster may have backups with the same log ID.
         if !stored.has_base() || self.lineage().id != self.view.cluster_id() {
             self.check_owner(&store)?;
+        }
+        if stored.has_base() {
+            *locked(&self.monitor.loss) = None;
+            if watch.catalog.0 {
+                self.note_store_used();
+            }
+        } else {
+            self.check_not_lost(&store)?;
         }
         let leads = self.view.own_term(PartitionId::CATALOG).is_some();
         let is_alone = leads && self.view.map().members(PartitionId::CATALOG).len() == 1;
@@ -214,10 +234,12 @@ impl Coordinator {
                 if !is_unusable && watch.read_ns.is_some_and(is_recent) {
                     return;
                 }
-                locked(&self.monitor.recoverability).restorable_ms = None;
+                let is_lost = self.monitor.is_store_lost();
+                let known = if is_lost { Recoverability::default() } else { self.monitor.recoverability() };
+                *locked(&self.monitor.recoverability) = Recoverability { restorable_ms: None, ..known };
                 let text =
                     if is_unusable { error.to_string() } else { format!("cannot read the backups: {error}") };
-                (is_automatic.then_some(text), None)
+                ((is_automatic || is_lost).then_some(text), None)
             }
         };
         self.view.problems().set(Problem::Backups, problem);

@@ -1,5 +1,6 @@
 //! Edits the users file. The file is replaced atomically, and its comments and formatting are preserved.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -39,6 +40,8 @@ pub struct AccessFile {
     document: DocumentMut,
     /// The entries before the changes.
     pub(crate) before: Document,
+    /// The text that was parsed last, and its entries. A change is validated several times, and parsing dominates its cost.
+    parsed: RefCell<(String, Document)>,
     /// Excludes other editors of the file.
     _lock: Option<File>,
 }
@@ -58,17 +61,22 @@ impl AccessFile {
             Err(AccessError::File { source, .. }) if source.kind() == ErrorKind::NotFound => String::new(),
             read => read?,
         };
-        check(&path, &text)?;
+        let before = check(&path, &text, || Document::parse(&path, &text))?.file().clone();
         let document = text.parse::<DocumentMut>().map_err(|error| content_error(&path, error.message()))?;
-        let before = Document::parse(&path, &text)?;
-        Ok(Self { path, document, before, _lock: Some(dir) })
+        Ok(Self { path, document, parsed: RefCell::new((text, before.clone())), before, _lock: Some(dir) })
     }
 
     /// An editor without a file. Its result is read with [`Self::validate`].
     pub(crate) fn in_memory(entries: &Document) -> Self {
         let text = toml::to_string(entries).expect("entries consist of strings and lists");
         let Ok(document) = text.parse() else { unreachable!("serialized TOML is valid") };
-        Self { path: PathBuf::new(), document, before: entries.clone(), _lock: None }
+        Self {
+            path: PathBuf::new(),
+            document,
+            before: entries.clone(),
+            parsed: RefCell::default(),
+            _lock: None,
+        }
     }
 
     /// Returns the edited directory if it is valid.
@@ -76,7 +84,17 @@ impl AccessFile {
     /// # Errors
     /// The first invalid entry.
     pub fn validate(&self) -> Result<Directory, AccessError> {
-        check(&self.path, &self.document.to_string())
+        self.validate_text(&self.document.to_string())
+    }
+
+    fn validate_text(&self, text: &str) -> Result<Directory, AccessError> {
+        check(&self.path, text, || {
+            let mut parsed = self.parsed.borrow_mut();
+            if parsed.0 != text {
+                *parsed = (text.to_owned(), Document::parse(&self.path, text)?);
+            }
+            Ok(parsed.1.clone())
+        })
     }
 
     /// Adds a user.
@@ -397,7 +415,7 @@ impl AccessFile {
     pub fn save(mut self) -> Result<(), AccessError> {
         self.prevent_default_tenant()?;
         let text = self.document.to_string();
-        check(&self.path, &text)?;
+        self.validate_text(&text)?;
         let failed = |source| AccessError::File { path: self.path.clone(), source };
         let mut name = self.path.file_name().unwrap_or_default().to_owned();
         name.push(format!(".{}.new", std::process::id()));
@@ -440,11 +458,15 @@ fn parent_dir(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn check(path: &Path, text: &str) -> Result<Directory, AccessError> {
+fn check(
+    path: &Path,
+    text: &str,
+    parse: impl FnOnce() -> Result<Document, AccessError>,
+) -> Result<Directory, AccessError> {
     if text.len() as u64 > ACCESS_FILE_BYTES_MAX {
         return Err(content_error(path, &format!("it would be larger than {ACCESS_FILE_BYTES_MAX} bytes")));
     }
-    Directory::of(Document::parse(path, text)?).map_err(|message| content_error(path, &message))
+    Directory::of(parse()?).map_err(|message| content_error(path, &message))
 }
 
 pub(super) fn content_error(path: &Path, message: &str) -> AccessError {

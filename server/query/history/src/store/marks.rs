@@ -77,6 +77,15 @@ pub struct Marks {
     pub controlled_until: Option<i64>,
     /// The `user_version` that `definitions.db` must have at least.
     pub definitions_version: i64,
+    /// When the last gap or corruption was found that no operator has asked for.
+    pub lost_at: Option<i64>,
+    /// When the history last turned out to be ahead of the log, or to have followed another one.
+    pub diverged_at: Option<i64>,
+    /// The values of `next_position` and `last_ms` at that time.
+    pub diverged_position: Option<i64>,
+    pub diverged_last_ms: Option<i64>,
+    /// The position of a later record that has taken the place of one which the history had read before that.
+    pub rewritten_position: Option<i64>,
 }
 
 impl Marks {
@@ -135,6 +144,13 @@ impl Marks {
         if self.gap_end == 0 || !self.holes.ranges().is_empty() {
             self.holes =
                 std::mem::take(&mut self.holes).with(first, last).limited(self.expired_position.min(last));
+        }
+    }
+
+    /// Notes a record that is newer than all that the history had before it diverged, although it had passed its position.
+    pub fn check_rewrite(&mut self, position: i64, time_ms: i64) {
+        if Some(position) < self.diverged_position && Some(time_ms) > self.diverged_last_ms {
+            self.rewritten_position.get_or_insert(position);
         }
     }
 

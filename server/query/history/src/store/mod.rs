@@ -240,6 +240,7 @@ impl Store {
         self.saved.note(&update);
         let position = self.visible.next_position;
         marks.rebuild_end.take_if(|end| *end <= self.visible.index as i64);
+        marks.lost_at.take_if(|_| marks.gap_end == 0);
         let is_behind = position < self.gate.published_position.fetch_max(position, Ordering::Relaxed);
         let mut catalog = Catalog {
             is_rebuilding: is_behind || self.may_rebuild || marks.rebuild_end.is_some(),
@@ -313,6 +314,7 @@ impl Store {
             }
             (self.marks.last_ms, self.marks.idle_ms, self.schedule.idle_ns) =
                 (time_ms, 0, self.checkpoints.delivered_ns);
+            self.marks.check_rewrite(record.header.position, time_ms);
             self.checkpoints.event_bytes += record.body.len();
             let is_deletion = record.header.value_type == ValueType::HistoryDeletion
                 && record.header.intent == HistoryDeletionIntent::Deleted.into();
@@ -352,6 +354,9 @@ impl Store {
         (marks.sampled_until, marks.expired_until) = (self.marks.sampled_until, self.marks.expired_until);
         (marks.first_segment, marks.expired_position) =
             (self.marks.first_segment, self.marks.expired_position);
+        let Marks { diverged_at, diverged_position, diverged_last_ms, .. } = self.marks;
+        (marks.diverged_at, marks.diverged_position, marks.diverged_last_ms) =
+            (diverged_at, diverged_position, diverged_last_ms);
         (self.marks, self.projector) = (marks, Projector::new(self.partition, &self.history.settings));
         self.clear_running(&[])?;
         self.persist()
@@ -402,6 +407,11 @@ impl Sink for Store {
             // After the loss of `open.db`, the archive has a part of the gap, or all of it.
             let first = gap.first_position.max(self.unarchived_from()).min(gap.last_position);
             let marks = &mut self.marks;
+            // After a divergence, the archive still has what ended before the start of the log.
+            let is_restart = marks.diverged_at.is_some() && marks.archive_from == UNKNOWN;
+            if !(is_restart || self.accepts_gaps || self.history.was_off()) {
+                marks.lost_at = Some(self.history.clock.wall().ms());
+            }
             marks.add_hole(first, gap.last_position);
             (marks.gap_end, marks.known_since, marks.unsure_key) =
                 (gap.last_position, Some(0), Some(marks.key_max));
@@ -413,6 +423,14 @@ impl Sink for Store {
     }
 
     fn restart(&mut self) -> Result<(), Failure> {
+        let marks = &mut self.marks;
+        if marks.last_ms > 0 {
+            (marks.diverged_at, marks.diverged_position, marks.diverged_last_ms) = (
+                Some(self.history.clock.wall().ms()),
+                Some(marks.place().next_position),
+                Some(marks.last_ms),
+            );
+        }
         self.reset().map_err(|error| self.failed(error))?;
         // The other log may be shorter.
         self.gate.published_position.store(0, Ordering::Relaxed);

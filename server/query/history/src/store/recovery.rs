@@ -219,6 +219,7 @@ impl Store {
         } else {
             now_ms
         })) {
+            marks.lost_at = Some(now_ms);
             marks.sampled_before_loss.get_or_insert(marks.sampled_until);
             marks.sampled_until = marks.sampled_until.max(until_ms + 1);
             for (first, last) in holes {

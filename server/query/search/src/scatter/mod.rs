@@ -67,7 +67,7 @@ impl PeerClient {
             let timeout = Duration::from_nanos(deadline_ns.saturating_sub(self.clock.monotonic_ns()));
             match call?.wait(timeout) {
                 Ok(response) => return Some(response),
-                Err(CallError::Refused) => {}
+                Err(CallError::Refused | CallError::Disconnected) => {}
                 Err(CallError::TimedOut) if !was_alive => {}
                 Err(error @ CallError::Unreadable(_)) => {
                     tracing::warn!(%broker, "search on a peer failed: {error}")
