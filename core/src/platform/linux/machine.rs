@@ -10,30 +10,35 @@ pub fn reported_memory_bytes() -> Option<u64> {
     size_field("/proc/meminfo", "MemTotal")
 }
 
-/// The smallest memory limit of the control groups that contain this process, in bytes.
+/// The smallest memory limit of the control groups that contain this process, in bytes. `memory.high` counts, because
+/// the kernel throttles a process above it almost to a stop.
 pub fn cgroup_memory_limit() -> Option<u64> {
+    cgroup_limit("memory", &["memory.max", "memory.high"], &["memory.limit_in_bytes"])
+}
+
+/// The smallest limit on threads of the control groups that contain this process.
+pub fn cgroup_task_limit() -> Option<u64> {
+    cgroup_limit("pids", &["pids.max"], &["pids.max"])
+}
+
+/// The smallest number in a controller's files, in this process's control group and all groups above it.
+fn cgroup_limit(controller: &str, v2_names: &[&str], v1_names: &[&str]) -> Option<u64> {
     let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
     let limits = groups.lines().filter_map(|line| {
         let (kind, path) = line.split_once(':')?.1.split_once(':')?;
-        let (root, name) = match kind {
-            "" => (CGROUP.to_owned(), "memory.max"),
-            kind if kind.split(',').any(|kind| kind == "memory") => {
-                (format!("{CGROUP}/memory"), "memory.limit_in_bytes")
+        let (root, names) = match kind {
+            "" => (CGROUP.to_owned(), v2_names),
+            kind if kind.split(',').any(|kind| kind == controller) => {
+                (format!("{CGROUP}/{controller}"), v1_names)
             }
             _ => return None,
         };
-        let ancestors = std::path::Path::new(path).ancestors();
-        let files = ancestors.map(|group| format!("{root}{}/{name}", group.display()));
+        let folders =
+            std::path::Path::new(path).ancestors().map(|group| format!("{root}{}", group.display()));
+        let files = folders.flat_map(|folder| names.iter().map(move |name| format!("{folder}/{name}")));
         files.filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
     });
     limits.min()
-}
-
-/// The limit on threads of this process's control group.
-pub fn cgroup_task_limit() -> Option<u64> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let own = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
-    std::fs::read_to_string(format!("{CGROUP}{own}/pids.max")).ok()?.trim().parse().ok()
 }
 
 /// Whether an NTP daemon has told the kernel that the wall clock is synchronized.
