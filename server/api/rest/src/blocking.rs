@@ -1,15 +1,20 @@
 //! Runs blocking work on helper threads. Each kind of work has its own limit, so that none delays the others.
 
 use std::any::Any;
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tidemill_core::background::locked;
 use tidemill_dispatch::error::shutting_down;
 use tidemill_dispatch::{ApiError, ErrorCode};
 use tokio::sync::Semaphore;
 
 /// How long work waits for a thread.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+
+const NO_THREAD: &str = "The broker cannot start a thread; try again later, or raise its limit for threads (`ulimit -u`, \
+                         TasksMax or pids.max)";
 
 /// The memory budget that permits one concurrent search. One with a full page takes about a quarter of this.
 const MEMORY_BYTES_PER_SEARCH: u64 = 8 * tidemill_search::limits::SEARCH_PAGE_BYTES_MAX as u64;
@@ -92,13 +97,25 @@ impl Helpers {
         let (_, code, busy) = LIMITS[work as usize];
         let permit = tokio::time::timeout(QUEUE_TIMEOUT, self.0[work as usize].clone().acquire_owned()).await;
         let permit = permit.map_err(|_| ApiError::new(code, busy))?;
-        let result = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            task()
-        });
-        result.await.map_err(|error| {
+        // If Tokio cannot start a thread, it panics but keeps the closure in its queue. Refused work must neither run later
+        // nor keep its permit, so it is taken back.
+        let pending = Arc::new(Mutex::new(Some((permit, task))));
+        let queued = Arc::clone(&pending);
+        let run = move || {
+            let taken = locked(&queued).take();
+            taken.map(|(_permit, task)| task())
+        };
+        let Ok(result) = catch_unwind(AssertUnwindSafe(|| tokio::task::spawn_blocking(run))) else {
+            return Err(match locked(&pending).take() {
+                Some(_) => ApiError::new(ErrorCode::ResourceExhausted, NO_THREAD),
+                None => ApiError::new(ErrorCode::DeadlineExceeded, "The outcome of the request is unknown"),
+            });
+        };
+        drop(pending);
+        let result = result.await.map_err(|error| {
             error.try_into_panic().map_or_else(|_| shutting_down(), |panic| std::panic::resume_unwind(panic))
-        })
+        });
+        Ok(result?.expect("only refused work is taken back"))
     }
 }
 
