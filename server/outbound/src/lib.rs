@@ -14,6 +14,7 @@ pub mod content;
 mod destinations;
 mod error;
 mod ip_range;
+pub mod json_size;
 pub mod limits;
 mod pool;
 mod proxy;

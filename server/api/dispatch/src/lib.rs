@@ -77,3 +77,4 @@ pub use requests::{
     ChunkJobs, JobAvailability, JobEncoder, PROBE_MS_DEFAULT, PendingRequests, PlacementSettings, PushedJob,
     RequestsConfig, thread_local,
 };
+pub use tidemill_outbound::json_size::{JsonSize, VALUE_COUNT_MAX};

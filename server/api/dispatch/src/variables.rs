@@ -14,6 +14,8 @@ use crate::error::invalid;
 
 /// The maximum growth factor of re-serialized JSON: `1e6` becomes `1000000.0`, and four-byte characters are escaped.
 const GROWTH_MAX: usize = 3;
+/// The variables of one command. The engine needs about 200 bytes for each, even if it then rejects the command.
+const VARIABLE_COUNT_MAX: u32 = u16::MAX as u32;
 /// How much invalid input an error quotes.
 const QUOTED_CHAR_COUNT_MAX: usize = 1_000;
 /// The caches of all threads take at most the memory budget divided by this, and one of them at most this many bytes.
@@ -47,6 +49,14 @@ pub fn read_document(text: &str, out: &mut Vec<u8>) -> Result<(), ApiError> {
             out.extend_from_slice(EMPTY_DOCUMENT);
         }
         other => return Err(not_an_object(other)),
+    }
+    if let [0xdf, a, b, c, d, ..] = out[..]
+        && let count = u32::from_be_bytes([a, b, c, d])
+        && count > VARIABLE_COUNT_MAX
+    {
+        return Err(invalid(format!(
+            "There are {count} variables; at most {VARIABLE_COUNT_MAX} are allowed. Put many values into one object or list"
+        )));
     }
     // Some numbers grow in MessagePack, and some characters grow in the JSON that clients receive.
     let may_grow = text.len() > VARIABLES_BYTES_MAX / GROWTH_MAX;
@@ -178,6 +188,15 @@ mod tests {
         check("1e6", 420_000, false);
         check("\"😀\"", 270_000, true);
         check("\"😀\"", 290_000, false);
+    }
+
+    #[test]
+    fn the_number_of_variables_is_limited() {
+        let read = |count: u32| {
+            let members = Vec::from_iter((0..count).map(|it| format!("\"v{it}\":1")));
+            read_document(&format!("{{{}}}", members.join(",")), &mut Vec::new())
+        };
+        assert!(read(VARIABLE_COUNT_MAX).is_ok() && read(VARIABLE_COUNT_MAX + 1).is_err());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Adapts a typed handler to both paths that a call can take.
 
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -17,8 +18,8 @@ use tonic::codec::CompressionEncoding;
 use tonic::codegen::Service;
 use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
-use tonic_prost::ProstCodec;
 
+use crate::codec::LimitedCodec;
 use crate::framing::encoded_message;
 use crate::request_body::RequestBody;
 use crate::request_data::RequestData;
@@ -147,9 +148,9 @@ pub(crate) fn failed(status: Status) -> LocalFuture<FastResult> {
     Box::pin(std::future::ready(Err(status)))
 }
 
-fn server<A: Message + 'static, Q: Message + Default + 'static>() -> Grpc<ProstCodec<A, Q>> {
+fn server<A: Message + 'static, Q: Message + Default + 'static>() -> Grpc<LimitedCodec<A, Q>> {
     // Node's SDK compresses its requests. The limit applies to the decompressed message.
-    Grpc::new(ProstCodec::default())
+    Grpc::new(LimitedCodec(PhantomData))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .accept_compressed(CompressionEncoding::Gzip)
 }

@@ -14,6 +14,7 @@
 mod call_headers;
 mod calls;
 mod client;
+mod codec;
 mod framing;
 mod handler;
 mod health;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use serde_json::value::RawValue;
+use tidemill_core::limits::SMALL_REQUEST_BYTES;
+use tidemill_dispatch::JsonSize;
 use tidemill_search::{Entity, Kind, parse_key};
 
 use crate::api::Problem;
@@ -81,7 +83,11 @@ impl Arguments {
 
     /// The remaining arguments as the body of a search. The search route reports anything that is invalid.
     pub(crate) fn into_search(self, entity: &Entity) -> Result<Vec<u8>, Problem> {
-        let mut search: Value = serde_json::from_slice(&self.into_body())
+        let body = self.into_body();
+        JsonSize::of(&body, &[])
+            .check()
+            .map_err(|limit| Problem::invalid(format!("The search has {limit}.")))?;
+        let mut search: Value = serde_json::from_slice(&body)
             .map_err(|error| Problem::invalid(format!("Failed to read the search: {error}")))?;
         if let Some(filter) = search.get_mut("filter") {
             convert_date_ranges(entity, filter)?;
@@ -97,6 +103,20 @@ impl Arguments {
         }
         Ok(search.to_string().into_bytes())
     }
+}
+
+/// A large message with its arguments emptied. rmcp would parse them, which can take a hundred times their size.
+pub(crate) fn without_arguments(message: &[u8]) -> Option<Vec<u8>> {
+    fn member<'a>(json: &'a [u8], name: &str) -> Option<&'a [u8]> {
+        let members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
+        members.get(name).map(|value| value.get().as_bytes())
+    }
+    if message.len() <= SMALL_REQUEST_BYTES {
+        return None;
+    }
+    let arguments = member(member(message, "params")?, "arguments").filter(|it| it.starts_with(b"{"))?;
+    let start = arguments.as_ptr().addr() - message.as_ptr().addr();
+    Some([&message[..start], b"{}", &message[start + arguments.len()..]].concat())
 }
 
 /// Replaces `from` and `to` in conditions on dates by the operators of the search API.

@@ -3,6 +3,7 @@
 use http::Method;
 use rmcp::model::{CallToolResult, ContentBlock};
 use serde_json::Value;
+use tidemill_dispatch::JsonSize;
 
 use crate::api::{Api, Problem};
 use crate::arguments::Arguments;
@@ -14,7 +15,9 @@ pub(crate) async fn call(tool: &Tool, arguments: Result<Arguments, Problem>, api
     match async { run(tool, arguments?, api).await }.await {
         Ok(text) => {
             tool.successes.increment();
-            let structured = serde_json::from_str(&text).ok().filter(Value::is_object);
+            let is_parsed = JsonSize::of(text.as_bytes(), &[]).check().is_ok();
+            let structured =
+                is_parsed.then(|| serde_json::from_str(&text).ok()).flatten().filter(Value::is_object);
             let text = if text.is_empty() { format!("{} succeeded.", tool.definition.name) } else { text };
             let mut result = CallToolResult::success(vec![ContentBlock::text(text)]);
             result.structured_content = structured;

@@ -7,7 +7,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use http::Request;
+use http::{Request, StatusCode};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, Implementation, ListToolsResult,
     PaginatedRequestParams, ServerCapabilities, ServerConfig,
@@ -19,11 +19,12 @@ use rmcp::{ErrorData, RoleServer, ServerHandler};
 use serde_json::Value;
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_core::metrics::Registry;
+use tidemill_dispatch::JsonSize;
 use tidemill_dispatch::auth::Operation;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::api::Api;
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, without_arguments};
 use crate::call::call;
 use crate::tools::{self, Tool};
 
@@ -59,6 +60,13 @@ impl McpServer {
 
     async fn respond(&self, router: Router, request: Request<Bytes>) -> Response {
         let (head, message) = request.into_parts();
+        let envelope = without_arguments(&message).map_or_else(|| message.clone(), Bytes::from);
+        if let Err(limit) = JsonSize::of(&envelope, &[]).check() {
+            let mut response =
+                Response::new(format!("The message has {limit} outside of its arguments").into());
+            *response.status_mut() = StatusCode::BAD_REQUEST;
+            return response;
+        }
         let api = Api::new(router, &head);
         let (calls, mut received) = mpsc::channel(1);
         let handler = Handler { tools: self.tools.clone(), calls };
@@ -70,7 +78,7 @@ impl McpServer {
             .disable_allowed_hosts();
         let sessions = Arc::new(NeverSessionManager::default());
         let transport = StreamableHttpService::new(move || Ok(handler.clone()), sessions, config);
-        let respond = transport.handle(Request::from_parts(head, Body::from(message.clone())));
+        let respond = transport.handle(Request::from_parts(head, Body::from(envelope)));
         // rmcp spawns its handler outside the gateway's `LocalSet`, which the router needs. The tool therefore runs here,
         // where it is also cancelled if the client disconnects.
         let run_tool = async move {

@@ -38,11 +38,15 @@ pub(crate) struct LenientText(pub(crate) Option<String>);
 
 impl<'de> Deserialize<'de> for LenientText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match Value::deserialize(deserializer)? {
+        let json = Box::<RawValue>::deserialize(deserializer)?;
+        // An object or an array is refused unparsed, because it can take much memory.
+        if json.get().starts_with(['{', '[']) {
+            return Err(D::Error::custom("expected a string"));
+        }
+        match serde_json::from_str(json.get()).map_err(D::Error::custom)? {
             Value::Null => Ok(Self(None)),
             Value::String(text) => Ok(Self(Some(text))),
-            other @ (Value::Number(_) | Value::Bool(_)) => Ok(Self(Some(other.to_string()))),
-            _ => Err(D::Error::custom("expected a string")),
+            other => Ok(Self(Some(other.to_string()))),
         }
     }
 }

@@ -18,6 +18,9 @@ struct Mcp {
     api: Router,
 }
 
+/// The path of the route.
+pub(crate) const PATH: &str = "/mcp/cluster";
+
 pub(crate) fn routes(routes: &mut Routes) {
     routes
         .add_undocumented("POST /mcp/cluster", Authenticated, serve, "Send a message to the MCP server")

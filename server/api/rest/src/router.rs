@@ -65,6 +65,7 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
         all = all.route(&operation.path, route.handler);
         table.entry(operation.path.clone()).or_default().push(Arc::new(MatchedRoute {
             parameters: middleware::Parameters::of(&document, &operation),
+            has_variables: middleware::has_variables(&document, &operation),
             operation,
             metric_label,
             metrics: Default::default(),

@@ -70,6 +70,12 @@ pub const URL_ANALYSIS_BYTES_MAX: usize = 1 << 20;
 pub const WEBHOOK_BODY_BYTES_MAX: usize = 16 << 20;
 /// The size of the bodies of all webhook requests in progress. One webhook can use at most half of it.
 pub const WEBHOOK_BUFFERED_BYTES_MAX: usize = 64 << 20;
+/// A JSON body may have one object or array for this many bytes of the size limit.
+pub const WEBHOOK_BYTES_PER_CONTAINER: usize = 20;
+/// The weight of a JSON body is multiplied by this, because its delivery keeps several parsed copies.
+pub const WEBHOOK_PARSED_FACTOR: usize = 8;
+/// The most that a parsed body counts as. A webhook has room for only one of this size.
+pub const WEBHOOK_PARSED_BYTES_MAX: usize = 20 << 20;
 /// The number of bytes that are read from the body of a refused request before its connection is closed.
 pub const WEBHOOK_DISCARDED_BYTES_MAX: usize = 32 << 20;
 /// The size limit of the request line and the headers of a webhook request.

@@ -174,6 +174,10 @@ fn errors_name_the_field() {
     let in_list = |field: &str, list: &[String]| json!({"filter": {field: {"$in": list}}}).to_string();
     assert!(refusal(&in_list("processDefinitionId", &many[..2_000])).contains("more than 1000 values"));
     assert!(refusal(&in_list("processInstanceKey", &many)).contains("more than 10000 keys"));
+    for (field, empty) in [("$or", json!({})), ("variables", json!({"name": "a", "value": {}}))] {
+        let body = json!({"filter": {field: vec![empty; 1_001]}}).to_string();
+        assert!(refusal(&body).contains("more than 1000 values"), "{field}");
+    }
     let deep = (0..50).fold("{}".to_owned(), |inner, _| format!("{{\"$or\":[{inner}]}}"));
     assert!(refusal(&format!("{{\"filter\":{deep}}}")).contains("deeper than"));
     let quoted =

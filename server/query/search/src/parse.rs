@@ -176,7 +176,9 @@ impl FilterParser {
             if name == "$or" {
                 let mut any = Vec::new();
                 for (at, filter) in list(json, &path)?.iter().enumerate() {
-                    any.push(self.parse(filter, &format!("{path}[{at}]"), depth + 1)?);
+                    let (path, before) = (format!("{path}[{at}]"), self.conditions);
+                    any.push(self.parse(filter, &path, depth + 1)?);
+                    self.count_if_empty(before, &path)?;
                 }
                 // Camunda's Java client sends an empty `$or` when it has no alternatives.
                 all.extend((!any.is_empty()).then_some(Condition::Any(any)));
@@ -206,7 +208,9 @@ impl FilterParser {
     ) -> Parsed<()> {
         if let Kind::Variables(owner) = field.kind {
             for (at, variable) in list(json, path)?.iter().enumerate() {
-                all.push(self.variable(owner, variable, &format!("{path}[{at}]"))?);
+                let (path, before) = (format!("{path}[{at}]"), self.conditions);
+                all.push(self.variable(owner, variable, &path)?);
+                self.count_if_empty(before, &path)?;
             }
             return Ok(());
         }
@@ -289,6 +293,11 @@ impl FilterParser {
             return Ok(());
         }
         invalid(format!("The filter has more than {SEARCH_CONDITIONS_MAX} values (exceeded at {path})"))
+    }
+
+    /// Counts a node as one value if no value was counted in it.
+    fn count_if_empty(&mut self, before: usize, path: &str) -> Parsed<()> {
+        self.count(usize::from(self.conditions == before), path)
     }
 
     fn count_keys(&mut self, more: usize, path: &str) -> Parsed<()> {

@@ -10,10 +10,11 @@ use tidemill_record::{
 };
 
 use super::{Command, Header, Lane, Scratch, Subject, check_name, put_value};
-use crate::ApiError;
+use crate::error::{excerpt, invalid};
 use crate::route::Route;
 use crate::tenant::{Tenants, check_tenant};
 use crate::variables::read_document;
+use crate::{ApiError, JsonSize};
 
 #[derive(Clone, Debug, Default)]
 pub struct DeployResource {
@@ -27,6 +28,11 @@ impl Command for DeployResource {
         check_tenant("DeployResource", &self.tenant_id, &scratch.tenant)?;
         for (resource_name, resource) in &self.resources {
             check_name("name", resource_name)?;
+            let extension = resource_name.rsplit_once('.').map_or("", |(_, extension)| extension);
+            if ["form", "rpa"].iter().any(|it| extension.eq_ignore_ascii_case(it)) {
+                let checked = JsonSize::of(resource, &[]).check();
+                checked.map_err(|limit| invalid(format!("'{}' has {limit}", excerpt(resource_name))))?;
+            }
             scratch.list.push(&DeploymentResource { resource_name, resource });
         }
         put_value(

@@ -11,8 +11,10 @@ use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use serde_json::Value;
 use tidemill_core::limits::{MESSAGE_BYTES_MAX, RECEIVED_BYTES_MAX, SMALL_REQUEST_BYTES};
-
+use tidemill_dispatch::JsonSize;
+use tidemill_dispatch::auth::Operation;
 use tidemill_identity::Requirement;
 
 use super::MatchedRoute;
@@ -27,6 +29,25 @@ const DISCARDED_BYTES_MAX: usize = 16 * MESSAGE_BYTES_MAX;
 const PUBLIC_BYTES_MAX: usize = 64 << 10;
 /// A request that waits for a process result releases its reservation after this time, as `dispatch` does its command.
 const LONG_LIVED_RETENTION: Duration = Duration::from_secs(1);
+
+/// The members that routes with variables keep as text: variables, and the value of a cluster variable.
+const VARIABLE_MEMBERS: [&str; 2] = ["variables", "value"];
+
+/// Whether a route takes variables. Such a route has no member of any other name whose structure is free.
+pub(crate) fn has_variables(document: &Value, operation: &Operation) -> bool {
+    let entry = &document["paths"][&operation.path][operation.method.as_str().to_lowercase()];
+    let (mut open, mut references) =
+        (vec![&entry["requestBody"]["content"][crate::openapi::JSON]], Vec::new());
+    while let Some(schema) = open.pop() {
+        if let Some(reference) = schema["$ref"].as_str().filter(|it| !references.contains(it)) {
+            references.push(reference);
+            open.extend(document.pointer(&reference[1..]));
+        }
+        open.extend(schema.as_object().into_iter().flat_map(|it| it.values()));
+        open.extend(schema.as_array().into_iter().flatten());
+    }
+    references.contains(&"#/components/schemas/Variables") || operation.path == crate::mcp::PATH
+}
 
 /// Counts the bodies of all requests, from their first byte until their response.
 pub(crate) struct BodyBudget {
@@ -48,6 +69,8 @@ impl BodyBudget {
 #[derive(Debug, PartialEq, Eq)]
 enum BodyError {
     TooLarge,
+    /// The exceeded limit.
+    TooManyValues(String),
     TooSlow,
     Overloaded,
     Broken(String),
@@ -69,6 +92,13 @@ impl Reservation<'_> {
         let large_bytes_max = self.budget.large_bytes_max.max(self.bytes_max + MESSAGE_BYTES_MAX);
         let used_max = if self.bytes > SMALL_REQUEST_BYTES { large_bytes_max } else { RECEIVED_BYTES_MAX };
         if used > used_max { Err(BodyError::Overloaded) } else { Ok(()) }
+    }
+
+    /// A body with many small values counts as a larger one.
+    fn add_values(&mut self, body: &[u8], has_variables: bool) -> Result<(), BodyError> {
+        let size = JsonSize::of(body, if has_variables { &VARIABLE_MEMBERS } else { &[] });
+        size.check().map_err(BodyError::TooManyValues)?;
+        if size.weight_bytes() > self.bytes { self.add(size.weight_bytes() - self.bytes) } else { Ok(()) }
     }
 }
 
@@ -102,7 +132,12 @@ pub(crate) async fn buffer_body(budget: &BodyBudget, request: Request, next: Nex
         Some(operation) if UPLOAD_PATHS.contains(&operation.path.as_str()) => budget.upload_bytes_max,
         _ => MESSAGE_BYTES_MAX,
     };
-    let (status, title, detail) = match receive(body, bytes_max, budget).await {
+    let has_variables = head.extensions.get::<Arc<MatchedRoute>>().is_some_and(|route| route.has_variables);
+    let received = receive(body, bytes_max, budget).await.and_then(|(bytes, mut reservation)| {
+        reservation.add_values(&bytes, has_variables)?;
+        Ok((bytes, reservation))
+    });
+    let (status, title, detail) = match received {
         Ok((bytes, reservation)) => {
             if let Some(response) = refusal(&head.extensions, &head.uri, &bytes) {
                 return response;
@@ -118,6 +153,10 @@ pub(crate) async fn buffer_body(budget: &BodyBudget, request: Request, next: Nex
         }
         Err(BodyError::TooLarge) => {
             (413, "Payload Too Large", format!("The request is larger than {bytes_max} bytes"))
+        }
+        Err(BodyError::TooManyValues(limit)) => {
+            let exception = if has_variables { " outside of its variables" } else { "" };
+            (400, "INVALID_ARGUMENT", format!("The request has {limit}{exception}"))
         }
         Err(BodyError::TooSlow) => (
             408,
@@ -231,5 +270,20 @@ mod tests {
         assert_eq!(error(zeros(SMALL_REQUEST_BYTES)).await, None);
         drop(held);
         assert_eq!(budget.used.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn a_body_with_many_values_counts_as_a_large_one() {
+        let budget = BodyBudget::new(128 << 20, MESSAGE_BYTES_MAX);
+        let reserve = |count: usize, has_variables| {
+            let body = format!(r#"{{"variables": {{"a": [{}]}}}}"#, vec!["{}"; count].join(","));
+            let mut reservation = Reservation { budget: &budget, bytes: 0, bytes_max: MESSAGE_BYTES_MAX };
+            reservation.add(body.len())?;
+            reservation.add_values(body.as_bytes(), has_variables).map(|()| reservation)
+        };
+        assert!(matches!(reserve(60_000, false), Err(BodyError::TooManyValues(_))));
+        let _held = [(); 2].map(|()| reserve(40_000, false).unwrap());
+        assert_eq!(reserve(40_000, false).err(), Some(BodyError::Overloaded));
+        assert!(reserve(60_000, true).is_ok());
     }
 }

@@ -28,7 +28,7 @@ use tidemill_identity::{Refusal, RefusalKind};
 use crate::HttpResponse;
 use crate::problem::Problem;
 use crate::v2::is_api_path;
-pub(crate) use body::BodyBudget;
+pub(crate) use body::{BodyBudget, has_variables};
 pub(crate) use observer::Observer;
 pub(crate) use own_names::OwnNames;
 pub(crate) use parameters::Parameters;
@@ -42,6 +42,8 @@ const AUDIT_CHARACTERS_MAX: usize = 300;
 pub(crate) struct MatchedRoute {
     pub(crate) operation: Operation,
     pub(crate) parameters: Option<Parameters>,
+    /// See [`has_variables`].
+    pub(crate) has_variables: bool,
     pub(crate) metric_label: String,
     pub(crate) metrics: observer::RouteMetrics,
 }

@@ -11,6 +11,8 @@ use tidemill_dispatch::error::excerpt;
 use crate::v2::is_api_path;
 
 const DRY_RUN: &str = "dryrun";
+/// The words of a body that are examined if it is not JSON.
+const WORD_COUNT_MAX: usize = 10_000;
 
 /// The place and the name of a parameter.
 type Parameter = (&'static str, String);
@@ -39,8 +41,10 @@ fn is_on(value: &str) -> bool {
 /// Takes each word of a form or of invalid JSON for a field, and the next word for its value.
 fn words_of(body: &[u8]) -> Vec<(Parameter, bool)> {
     let text = String::from_utf8_lossy(body);
-    let words =
-        text.split(|it: char| !it.is_alphanumeric() && it != '_' && it != '-').filter(|it| !it.is_empty());
+    let words = text
+        .split(|it: char| !it.is_alphanumeric() && it != '_' && it != '-')
+        .filter(|it| !it.is_empty())
+        .take(WORD_COUNT_MAX);
     let fields = words.clone().zip(words.skip(1).chain([""])).filter(|(_, value)| is_on(value));
     BTreeSet::from_iter(fields.map(|(name, _)| name))
         .into_iter()

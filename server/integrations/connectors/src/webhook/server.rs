@@ -18,6 +18,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tidemill_core::ContextError;
 use tidemill_core::metrics::Gauge;
 use tidemill_identity::EndpointTls;
+use tidemill_outbound::json_size::{CONTAINER_COUNT_MAX, JsonSize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -30,8 +31,9 @@ use super::request::Received;
 use super::response::Refusal;
 use crate::ConnectorError::{Invalid, Listen};
 use crate::limits::{
-    WEBHOOK_BODY_TIMEOUT, WEBHOOK_BUFFERED_BYTES_MAX, WEBHOOK_BUSY_TIMEOUT, WEBHOOK_CONNECTION_COUNT_MAX,
-    WEBHOOK_CONNECTION_TIME_MAX, WEBHOOK_DISCARDED_BYTES_MAX, WEBHOOK_HEADER_BYTES_MAX, WEBHOOK_IDLE_TIMEOUT,
+    WEBHOOK_BODY_TIMEOUT, WEBHOOK_BUFFERED_BYTES_MAX, WEBHOOK_BUSY_TIMEOUT, WEBHOOK_BYTES_PER_CONTAINER,
+    WEBHOOK_CONNECTION_COUNT_MAX, WEBHOOK_CONNECTION_TIME_MAX, WEBHOOK_DISCARDED_BYTES_MAX,
+    WEBHOOK_HEADER_BYTES_MAX, WEBHOOK_IDLE_TIMEOUT, WEBHOOK_PARSED_BYTES_MAX, WEBHOOK_PARSED_FACTOR,
 };
 use crate::{ConnectorError, Context};
 
@@ -228,6 +230,16 @@ impl Shared {
                 return Err(Refusal::overloaded("Too many large requests are in progress"));
             }
             content.extend_from_slice(data);
+        }
+        let size = JsonSize::of(&content, &[]);
+        let count_max = CONTAINER_COUNT_MAX.max(limit / WEBHOOK_BYTES_PER_CONTAINER);
+        if size.container_count > count_max {
+            let message = format!("The body has more than {count_max} JSON objects and arrays");
+            return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, message));
+        }
+        let parsed_bytes = (WEBHOOK_PARSED_FACTOR * size.weight_bytes()).min(WEBHOOK_PARSED_BYTES_MAX);
+        if parsed_bytes > content.len() && !reservation.try_grow(parsed_bytes - content.len()) {
+            return Err(Refusal::overloaded("Too many large requests are in progress"));
         }
         Ok((content.into(), reservation))
     }
