@@ -15,6 +15,7 @@ pub mod address;
 pub mod background;
 pub mod descriptors;
 pub mod exit;
+pub mod fatal_steps;
 pub mod histogram;
 pub mod io;
 pub mod metrics;

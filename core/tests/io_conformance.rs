@@ -1,6 +1,5 @@
 //! Conformance tests for all backends of `Io`: disk operations.
 
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +7,7 @@ use std::time::Duration;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::io::{
     AlignedBuffer, Completion, Durability, DurableMethod, File, Io, OpenOptions, Operation, Outcome,
-    PortableIo, Token, probe, probe_direct_io,
+    PortableIo, Token, probe,
 };
 use tidemill_core::platform::{IS_PORTABLE, open_uring};
 
@@ -260,35 +259,5 @@ fn mappings_show_the_file_and_survive_what_cannot_be_read() {
             assert_eq!(whole[9000], 0, "an unreadable page reads as zeros");
             assert_eq!(whole.damaged(), Some(8192..12_288));
         }
-    });
-}
-
-#[test]
-fn uncached_reads_give_whole_files_or_nothing() {
-    on_each("past-cache", |io, directory| {
-        let file = open(io, &directory.join("file"), writable());
-        let buffer = block_of(9, 16_384);
-        let written = run(io, write(&file, 0, &buffer, Durability::Durable(DurableMethod::RwfDsync)));
-        assert!(written.result.is_ok());
-        let is_real = io.backend().name() != "sim" && probe_direct_io(directory).expect("a directory");
-        let lengths = [(4096, true), (0, false), (16_384, true), (20_480, false), (8192, true), (100, false)];
-        let mut files: Vec<(PathBuf, usize)> =
-            lengths.iter().map(|(length, _)| (file.path().to_owned(), *length)).collect();
-        files.push((directory.join("absent"), 4096));
-        let mut seen = Vec::new();
-        io.files().read_each_uncached(&files, &mut |at, content| {
-            assert!(content.is_none_or(|content| content.iter().all(|byte| *byte == 9)), "content of {at}");
-            seen.push((at, content.map(<[u8]>::len)));
-            ControlFlow::Continue(())
-        });
-        let goes = lengths.iter().map(|(length, goes)| (*goes && is_real).then_some(*length)).chain([None]);
-        assert_eq!(seen, goes.enumerate().collect::<Vec<_>>());
-        // The visitor stops while further files are read ahead.
-        let mut count = 0;
-        io.files().read_each_uncached(&files, &mut |_, _| {
-            count += 1;
-            if count == 3 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-        assert_eq!(count, 3);
     });
 }

@@ -6,10 +6,16 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::fatal_steps;
 use tidemill_core::shard::spawn_pinned;
 use tidemill_core::signal::{StopSignal, StopSignals};
 
 const CASE: &str = "TIDEMILL_TEST_CASE";
+const STEPS: &str = "TIDEMILL_TEST_STEPS";
+
+fn recurse(depth: u64) -> u64 {
+    if std::hint::black_box(depth) == u64::MAX { 0 } else { std::hint::black_box(recurse(depth + 1)) + 1 }
+}
 
 /// The child process; does nothing when run as a normal test.
 #[test]
@@ -28,6 +34,19 @@ fn child() {
             let fatal = Fatal::new(ExitCode::IoFailure, "fdatasync of 1/journal/4: EIO");
             spawn_pinned("shard-0", None, move |_| Err::<(), _>(fatal)).unwrap().join().unwrap();
         }
+        "overflow" | "abort" | "step-panic" => {
+            fatal_steps::watch(std::env::var(STEPS).unwrap().as_ref()).unwrap();
+            let case = case.clone();
+            let thread = spawn_pinned("shard-0", None, move |_| {
+                tidemill_base::running_step::replace(77);
+                match case.as_str() {
+                    "overflow" => Ok(recurse(0)),
+                    "abort" => std::process::abort(),
+                    _ => panic!("outside of a command"),
+                }
+            });
+            thread.unwrap().join().unwrap();
+        }
         "signal" => {
             let signals = StopSignals::install().unwrap();
             assert_eq!(signals.received(), None);
@@ -43,9 +62,30 @@ fn child() {
     unreachable!("the process goes on after {case}");
 }
 
+fn steps_path(case: &str) -> std::path::PathBuf {
+    std::env::temp_dir().join(format!("tidemill-steps-{case}-{}", std::process::id()))
+}
+
+#[test]
+fn a_step_that_ends_the_process_twice_is_remembered() {
+    for case in ["overflow", "abort", "step-panic"] {
+        for expected in [vec![], vec![77]] {
+            let output = start(case).wait_with_output().unwrap();
+            let text = String::from_utf8_lossy(&output.stderr);
+            assert!(
+                !output.status.success() && text.contains("overflowed its stack") == (case == "overflow"),
+                "{text}"
+            );
+            assert_eq!(fatal_steps::repeated(&steps_path(case)), expected, "{case}");
+        }
+        std::fs::remove_file(steps_path(case)).unwrap();
+    }
+}
+
 fn start(case: &str) -> Child {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "process_end::child", "--nocapture", "--test-threads=1"]).env(CASE, case);
+    command.env(STEPS, steps_path(case));
     command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
 }
 

@@ -90,6 +90,6 @@ pub use options::{FlushPolicy, Options};
 pub use reader::{Entry, Reader};
 pub use recovery::{
     DamageCause, DamagedRange, LogPosition, LostEnd, Rebuild, Rebuilt, Recovered, RecoveryReport,
-    scan_for_fuzzing,
+    SegmentMark, scan_for_fuzzing,
 };
 pub use shared::JournalHandle;

@@ -148,6 +148,11 @@ pub struct SuspectTail {
 }
 
 impl SuspectTail {
+    /// Any number of entries up to this term may be lost.
+    pub fn endless(last_term: Term) -> Self {
+        Self { last_term, last_index: crate::recovery::UNKNOWN_END }
+    }
+
     /// The suspect tail that covers both. A term may be an estimate that is too high and is corrected later, which must
     /// not discard the entries of the other tail.
     pub fn and(self, other: Self) -> Self {

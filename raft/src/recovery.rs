@@ -52,8 +52,8 @@ use crate::raft::Raft;
 /// The number of consecutive heartbeats that must name another incarnation. A single one may just be delayed.
 const MISMATCH_COUNT_MAX: u32 = 8;
 
-/// The end of the suspect tail after a rollback.
-const UNKNOWN_END: Index = Index::new(1 << 62);
+/// The end of a suspect tail whose length is unknown.
+pub(crate) const UNKNOWN_END: Index = Index::new(1 << 62);
 /// The number of elections that may have happened without the knowledge of the peer which has detected a rollback.
 const ROLLBACK_TERM_MARGIN: u64 = 10_000;
 
@@ -149,7 +149,7 @@ impl Raft {
             term.get() + term_count.saturating_sub(terms_in_generation(term)) + ROLLBACK_TERM_MARGIN,
         );
         self.become_follower(last_term.next(), NodeId::NONE);
-        self.note_suspect_tail(SuspectTail { last_term, last_index: UNKNOWN_END });
+        self.note_suspect_tail(SuspectTail::endless(last_term));
         self.finish_input();
     }
 

@@ -116,7 +116,7 @@ def members():
             expect("topic single keeps its replication factor of 1" in warning, warning)
             # Release 0.2 does not write this line.
             notes = broker.data_dir / "tidemill.toml"
-            notes.write_text(notes.read_text().replace("restored = true\n", ""))
+            notes.write_text(notes.read_text().partition("\n")[2].replace("restored = true\n", ""))
         cluster.start(brokers)
         cluster.wait_until_healthy()
         keys = [key, create(second)]

@@ -279,8 +279,7 @@ def calls(_broker: Broker, rng: random.Random, is_full: bool) -> Structure:
 
 @every_ending("each of many nested calls is inside of scopes that are nested to the limit")
 def calls_in_scopes(_broker: Broker, rng: random.Random, is_full: bool) -> Structure:
-    # Each activation visits all scopes and callers around it, so both limits at once would take minutes per instance.
-    depth = 150 if is_full else 25
+    depth = CALL_DEPTH - 1 if is_full else 25
     return Structure(recursive(rng, SCOPE_DEPTH - 1), {"variables": {"remaining": depth}}, is_large=True)
 
 

@@ -1,8 +1,7 @@
 """`tidemill status` passes only if the replicas confirm their health now, and if nothing was lost or left pinned.
 
   python -m tests.cluster.status [WORD...]
-
-The check of mixed releases needs release 0.5, which the step `install/release-0.5` builds.
+  python -m tests.cluster.status --old BINARY
 """
 
 import shutil
@@ -11,12 +10,10 @@ import sys
 from tests.cluster.metadata import wait_for_problems
 from tests.harness import (
     PROCESSES,
-    ROOT,
     TIDEMILL,
     TIMEOUT_SECONDS,
     Broker,
     Cluster,
-    Skipped,
     Suite,
     contains,
     eventually,
@@ -69,10 +66,7 @@ def replacement():
         expect(all(first.is_active(key) for key in keys), "an instance is lost")
 
 
-@suite.check("status confirms the brokers of release 0.5")
-def mixed_releases():
-    if not (previous := ROOT / "target/tools/release-0.5/tidemill").exists():
-        raise Skipped("release 0.5 is not installed")
+def mixed_releases(previous):
     with Cluster(start=False) as cluster:
         for broker in cluster.brokers:
             broker.binary = previous
@@ -175,4 +169,7 @@ def deliberate_changes():
 
 
 if __name__ == "__main__":
+    if sys.argv[1:2] == ["--old"]:
+        suite.one("status confirms the brokers of release 0.5", mixed_releases, sys.argv[2])
+        sys.exit(suite.tally())
     sys.exit(suite.main())

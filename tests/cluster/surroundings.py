@@ -8,6 +8,7 @@ import shutil
 import socket
 import sys
 import time
+import tomllib
 
 from tests.harness import (
     PROCESSES,
@@ -435,7 +436,7 @@ def cut_link():
 @suite.check("a peer that has seen a restarted broker remembers its start, however soon it stops")
 def remembered_start():
     def epochs(broker):
-        return json.loads((broker.data_dir / "epochs.json").read_text())
+        return tomllib.loads((broker.data_dir / "tidemill.toml").read_text())["epochs"]
 
     with Cluster(partitions=1) as cluster:
         _, restarted, witness = cluster.brokers

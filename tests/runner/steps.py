@@ -202,6 +202,10 @@ def broker_suites() -> Iterator[Step]:
     step = suite("history/analytics-tiny", "history.analytics")
     yield replace(step, command=["env", "TEST_TINY_HISTORY=1", *step.command])
     yield suite("cores", "broker.cores", needs=["openssl"])
+    yield suite("structural-limits/quick", "broker.structural_limits")
+    yield optimised(suite("structural-limits/full", "broker.structural_limits", "--full", cores=1))
+    yield suite("capacity", "broker.capacity")
+    yield optimised(replace(suite("container", "broker.container"), is_exclusive=True))
     yield suite("sizes/small", "broker.sizes", "--sizes", "10,1000")
     yield slow(suite("sizes/large", "broker.sizes", "--sizes", "10000,100000", cores=2))
     yield slow(suite("shares", "broker.shares", cores=0.6))
@@ -237,6 +241,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/growth", "cluster.growth", needs=["openssl"], cores=1)
     yield suite("cluster/failover", "cluster.regions", "disconnected", needs=["root", "ip"], cores=0.7)
     yield suite("cluster/partitions", "cluster.partitions", cores=1)
+    yield suite("cluster/status", "cluster.status", cores=0.4)
+    yield suite("cluster/lost-files", "cluster.lost_files", cores=0.7)
     yield suite("cluster/cancellation", "cluster.cancellation", cores=0.5)
     yield suite("features/mcp", "broker.mcp", after=["install/mcp-clients"], needs=["node"])
     yield suite("cluster/job-limits", "cluster.job_limits", "--kills", "4", cores=0.6)
@@ -339,6 +345,7 @@ def compatibility() -> Iterator[Step]:
     semantics = shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
     yield replace(semantics, is_exclusive=True, environment={"JOBS": "3"})
     yield optimised(shared("findings/timed", "findings/run.py", timed))
+    yield optimised(shared("findings/survival", "findings/run.py", timed.parent / "survival"))
     yield optimised(shared("findings/limits", "findings/run.py", timed.parent / "limits"))
     integrations = shared("findings/integrations", "findings/run.py", timed.parent / "integrations")
     yield slow(replace(integrations, after=["build", "install/helm"]))
@@ -362,6 +369,7 @@ def simulations() -> Iterator[Step]:
         "crash-in-checkpoints": "--scenario crash-in-checkpoints --seed 1",
         "job-policies": "--scenario job-policies --seeds 1..9 --seconds 8",
         "surroundings": "--scenario surroundings --seeds 1..9 --seconds 15",
+        "lost-files": "--scenario lost-files --seeds 1..17 --seconds 3",
         "waiting-polls": "--scenario waiting-polls --seeds 1..5 --seconds 8",
     }
     for number, line in enumerate((ROOT / "tests" / "seeds").read_text().splitlines(), 1):
@@ -378,6 +386,7 @@ def simulations() -> Iterator[Step]:
         ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
         ("careless-operator", "--scenario careless-operator --seconds 10", range(1, 301), 2),
         ("surroundings", "--scenario surroundings --seconds 15", range(9, 301), 4),
+        ("lost-files", "--scenario lost-files --seconds 3", range(17, 2001), 8),
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 251), 4),
         ("job-policies", "--scenario job-policies --seconds 8", range(1, 2001), 20),
         ("waiting-polls", "--scenario waiting-polls --seconds 8", range(5, 65), 4),
@@ -394,6 +403,9 @@ def simulations() -> Iterator[Step]:
     fencing = ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog")
     for fault in (*fencing, "trust-own-clock", "skip-rewind", "skip-relay", "expire-early"):
         arguments = f"--sabotage {fault} --scenario surroundings --seeds 1..61 --seconds 15"
+        yield Step(f"sabotage/{fault}", RELEASE, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+    for fault in ("ignore-lost-segment", "ignore-short-segment", "ignore-commit-index", "vote-at-once"):
+        arguments = f"--sabotage {fault} --scenario lost-files --seeds 1..201 --seconds 3"
         yield Step(f"sabotage/{fault}", RELEASE, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
@@ -501,6 +513,8 @@ def release_checks() -> Iterator[Step]:
             # Later releases already give each cluster its own ID. Release 0.3 does not report its masks.
             only = ["sinks", "clusters"] if release == "0.3" else ["survive"]
             yield slow(suite(f"upgrade/state/{release}", "cluster.upgraded_state", old, *only, after=[install]))
+        if release == "0.5":
+            yield slow(suite("upgrade/status", "cluster.status", "--old", old, after=[install]))
         if release == "0.2":
             yield slow(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
 

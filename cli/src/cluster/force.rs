@@ -21,8 +21,8 @@ use tidemill_partition::{BrokerSurvey, Verdict, judge};
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Comma-separated node IDs of the brokers that are permanently lost
-    #[arg(long, value_name = "NODES", value_delimiter = ',', required = true)]
+    /// Comma-separated node IDs of the brokers that are permanently lost. Omit it if a partition's only replica has lost log files
+    #[arg(long, value_name = "NODES", value_delimiter = ',')]
     lost: Vec<u32>,
     /// Data directory of a surviving broker. The broker must be stopped
     #[arg(long, env = "TIDEMILL_DATA_DIR", default_value = "tidemill-data", value_name = "DIR")]
@@ -202,7 +202,22 @@ fn print(arguments: &Arguments, own: &BrokerSurvey, plan: &[Item], ordered: &[u3
         output::line(&format!("partition {}: corruption: {damage}", survey.partition));
     }
     let lost = joined(&arguments.lost);
-    if !ordered.is_empty() {
+    let is_forced = |item: &Item| item.verdict == Verdict::Force(own.broker);
+    if lost.is_empty() {
+        output::line("");
+        output::line(match (ordered.is_empty(), plan.iter().any(is_forced)) {
+            (false, _) => {
+                "The recovery is scheduled. Start this broker. It continues without the lost commands."
+            }
+            (true, true) => {
+                "Nothing has been changed. Run the command with --yes to give up the commands that were acknowledged after \
+                 the times shown."
+            }
+            (true, false) => {
+                "Nothing has been changed. If other brokers are permanently lost, name them with --lost."
+            }
+        });
+    } else if !ordered.is_empty() {
         output::line("");
         output::line(&format!(
             "The recovery is scheduled. Start this broker to make partitions {} available again. Then start the other \
@@ -210,7 +225,7 @@ fn print(arguments: &Arguments, own: &BrokerSurvey, plan: &[Item], ordered: &[u3
              this broker is down.",
             joined(ordered)
         ));
-    } else if plan.iter().any(|item| item.verdict == Verdict::Force(own.broker)) {
+    } else if plan.iter().any(is_forced) {
         output::line("");
         output::line(&format!(
             "Nothing has been changed. Run the command with --yes to schedule the recovery. Any later entries that \

@@ -13,6 +13,7 @@ pub mod limits;
 pub mod message_pack;
 pub mod random;
 mod responses;
+pub mod running_step;
 pub mod text;
 
 pub use error::{Cause, ContextError, ErrorContext, InvalidValue};

@@ -1,7 +1,7 @@
 //! Blocking file operations, for recovery, readers, tools and helper threads.
 
-use std::ops::{ControlFlow, Deref};
-use std::path::{Path, PathBuf};
+use std::ops::Deref;
+use std::path::Path;
 
 use super::error::IoError;
 use super::file::{File, OpenOptions};
@@ -24,9 +24,6 @@ pub trait Mapping: Deref<Target = [u8]> + Send + Sync {
     /// Lets the kernel drop the pages before `offset`. They are read from disk again on access.
     fn drop_behind(&self, offset: usize);
 }
-
-/// Receives the number and the content of a file; see [`Files::read_each_uncached`].
-pub type FileVisitor<'a> = dyn FnMut(usize, Option<&[u8]>) -> ControlFlow<()> + 'a;
 
 /// Blocking operations. The simulator counts each one as a step at which it may crash.
 pub trait Files: Send + Sync {
@@ -72,16 +69,4 @@ pub trait Files: Send + Sync {
 
     /// Maps the first `length` bytes of a file read-only, for sequential reading.
     fn map(&self, file: &File, length: usize) -> Result<Box<dyn Mapping>, IoError>;
-
-    /// Reads the given number of bytes, a multiple of 4096, from the start of each file, bypassing the page cache. For
-    /// callers that read every file once. `visit` receives the number and the content of each file in order, and may
-    /// stop. The next file is read meanwhile. The content is `None` when the read failed for any reason: then map the
-    /// file, which reports the error and its location.
-    fn read_each_uncached(&self, files: &[(PathBuf, usize)], visit: &mut FileVisitor<'_>) {
-        for at in 0..files.len() {
-            if visit(at, None).is_break() {
-                return;
-            }
-        }
-    }
 }

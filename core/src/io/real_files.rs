@@ -2,12 +2,12 @@
 
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::buffer::BLOCK_BYTES;
 use super::error::IoError;
 use super::file::{File, FileKind, OpenOptions};
-use super::files::{DirectoryEntry, FileVisitor, Files, Mapping};
+use super::files::{DirectoryEntry, Files, Mapping};
 use super::mapping::RealMapping;
 use crate::platform;
 
@@ -158,10 +158,6 @@ impl Files for RealFiles {
         RealMapping::new(file.descriptor(), length)
             .map(|mapping| Box::new(mapping) as Box<dyn Mapping>)
             .map_err(|errno| IoError::new("map", file.path(), errno))
-    }
-
-    fn read_each_uncached(&self, files: &[(PathBuf, usize)], visit: &mut FileVisitor<'_>) {
-        super::read_ahead::read_each(files, visit);
     }
 }
 

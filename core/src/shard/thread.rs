@@ -32,7 +32,10 @@ where
             Ok(Err(fatal)) => {
                 Fatal::new(fatal.code, format!("thread {thread_name}: {}", fatal.reason)).exit()
             }
-            Err(panic) => panicked(&thread_name, &*panic).exit(),
+            Err(panic) => {
+                crate::fatal_steps::record();
+                panicked(&thread_name, &*panic).exit()
+            }
         }
     })
 }

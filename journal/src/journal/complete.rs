@@ -11,6 +11,7 @@ use super::{Journal, tokens};
 use crate::backlog::NEAR_ENTRY_COUNT;
 use crate::error::JournalFatal;
 use crate::options::FlushPolicy;
+use crate::recovery::SegmentMark;
 use crate::shared::{SegmentView, TailBlock};
 
 /// State of the delayed flush policy, and segments that are not yet sealed.
@@ -154,6 +155,7 @@ impl Journal {
             return self.recycle(block.buffer);
         }
         self.shared.written_position.store(block.next_position, Ordering::Relaxed);
+        self.durable_segment = SegmentMark { generation: view.generation, base_index: view.base_index };
         self.publish_durable(block.last_index);
         let tail = TailBlock {
             view: block.view,

@@ -33,7 +33,7 @@ use tidemill_core::io::{File, Files, Token};
 use crate::error::AppendError;
 use crate::layout::{BLOCK_HEADER_BYTES, SEGMENT_HEADER_BYTES};
 use crate::options::Options;
-use crate::recovery::LogPosition;
+use crate::recovery::{LogPosition, SegmentMark};
 use crate::shared::{JournalHandle, SegmentView, Shared};
 
 use batch::{Batch, InFlightBlock};
@@ -87,6 +87,8 @@ pub struct Journal {
     durable_index: u64,
     /// Last index that is known to survive a power loss.
     synced_index: u64,
+    /// The segment of the last written block.
+    durable_segment: SegmentMark,
     current: Option<Current>,
     preparer: Preparer,
     recyclable: Vec<(PathBuf, u64)>,
@@ -150,6 +152,21 @@ impl Journal {
     /// Last index that is durable according to the flush policy.
     pub fn durable_index(&self) -> Index {
         Index::new(self.durable_index)
+    }
+
+    /// The newest segment that has had durable entries.
+    pub fn durable_segment(&self) -> SegmentMark {
+        self.durable_segment
+    }
+
+    /// Last durable index in this segment and the earlier ones.
+    pub fn durable_index_within(&self, segment: SegmentMark) -> Index {
+        if segment == self.durable_segment {
+            return self.durable_index();
+        }
+        let segments = self.shared.lock_segments();
+        let later = segments.iter().filter(|it| it.generation > segment.generation);
+        Index::new(later.map(|it| it.base_index).fold(self.durable_index, u64::min))
     }
 
     /// Sets the last index that readers may see. Uncommitted entries may still be truncated.

@@ -109,6 +109,7 @@ impl Journal {
             last_start: 0,
             durable_index: last.index,
             synced_index: last.index,
+            durable_segment: report.newest,
             current: None,
             preparer,
             recyclable: Vec::new(),

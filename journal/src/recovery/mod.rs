@@ -2,6 +2,7 @@
 
 mod analyze;
 mod covered;
+mod pieces;
 mod rebuild;
 mod repairable;
 mod report;
@@ -10,7 +11,7 @@ mod scan;
 
 pub use analyze::LogPosition;
 pub use rebuild::{Rebuild, Rebuilt};
-pub use report::{DamageCause, DamagedRange, LostEnd, RecoveryReport};
+pub use report::{DamageCause, DamagedRange, LostEnd, RecoveryReport, SegmentMark};
 pub use run::{Recovered, RecoveredSegment, Spare};
 pub(crate) use run::{clean_up, recover};
 pub(crate) use scan::{block_header_at, scan_segment};

@@ -76,6 +76,22 @@ pub struct LostEnd {
     pub last_term: Option<u64>,
 }
 
+/// Identifies a segment. A log whose newest segment is older than one that it had has lost files.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SegmentMark {
+    /// The generation; 0 for no segment.
+    pub generation: u64,
+    /// Index of the entry before the segment.
+    pub base_index: u64,
+}
+
+impl SegmentMark {
+    /// The name of the segment's file.
+    pub fn file_name(self) -> String {
+        super::segment_name(self.generation)
+    }
+}
+
 /// The results of recovery.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
@@ -87,6 +103,10 @@ pub struct RecoveryReport {
     pub watermark: u64,
     /// Segments with live entries.
     pub segment_count: usize,
+    /// The newest of them.
+    pub newest: SegmentMark,
+    /// Whether the file of that segment has lost its end, which may have had entries.
+    pub is_cut_short: bool,
     /// Number of scanned bytes.
     pub scanned_bytes: u64,
     /// Length of the dropped torn tail: blocks that are incomplete or do not follow the log.

@@ -1,16 +1,15 @@
 //! Recovers the log from the files of a directory. The calls block, so they run at the start or on a helper thread.
 
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use tidemill_core::io::{BLOCK_BYTES, Files, IoError, OpenOptions};
-use tidemill_core::limits::SEGMENT_BYTES_MAX;
 
 use super::analyze::{LogPosition, ScannedSegment, analyze};
 use super::covered::CoveredSegments;
+use super::pieces::{Content, Pieces};
 use super::repairable::repairable;
-use super::report::{DamageCause, RecoveryReport};
-use super::scan::{Gap, SegmentScan, scan_segment};
+use super::report::{DamageCause, RecoveryReport, SegmentMark};
+use super::scan::{Gap, SegmentScan, scan_content, scan_segment};
 use super::{generation_of, segment_name};
 use crate::error::OpenError;
 use crate::layout::{FORMAT_VERSION, SEGMENT_HEADER_BYTES, SegmentHeader, chain_start, format_version};
@@ -70,6 +69,18 @@ struct Scanned {
     scan: SegmentScan,
 }
 
+impl Scanned {
+    /// Whether the file is shorter than it was created, and no unused page shows that its blocks are complete.
+    fn is_cut_short(&self) -> bool {
+        let Self { bytes, scan, .. } = self;
+        let end =
+            scan.blocks.last().map_or(SEGMENT_HEADER_BYTES as u64, |it| it.offset + u64::from(it.length));
+        let has_unused_page =
+            end + BLOCK_BYTES as u64 <= *bytes && scan.gaps.iter().all(|gap| (gap.offset as u64) < end);
+        scan.header.is_some_and(|header| *bytes < header.segment_bytes) && !has_unused_page
+    }
+}
+
 impl Recovered {
     /// Discards the recovered log, and starts a new one after `log_position`, which a durable snapshot must cover.
     pub fn restart_at(&mut self, directory: &Path, log_position: LogPosition) {
@@ -82,7 +93,7 @@ impl Recovered {
         removable.append(&mut self.removable);
         (self.removable, self.last) = (removable, log_position);
         (self.report.first_index, self.report.last_index) = (log_position.index + 1, log_position.index);
-        self.report.segment_count = 0;
+        (self.report.segment_count, self.report.newest, self.report.is_cut_short) = Default::default();
     }
 }
 
@@ -105,7 +116,6 @@ pub fn recover(
         None => CoveredSegments::default(),
         Some(covered) => CoveredSegments::find(files, directory, &entries, options, covered.index)?,
     };
-    let mut segments = Vec::new();
     for entry in entries {
         let path = directory.join(&entry.name);
         if entry.name.ends_with(".tmp") {
@@ -118,9 +128,9 @@ pub fn recover(
             continue;
         }
         scanned_bytes += entry.length;
-        segments.push((generation, path, entry.length));
+        let scan = scan_file(files, &path, entry.length, (generation, options))?;
+        scanned.push(Scanned { generation, path, bytes: entry.length, scan });
     }
-    scan_all(files, segments, options, &mut scanned)?;
     scanned.sort_by_key(|segment| segment.generation);
     let is_spare = |segment: &Scanned| {
         let scan = &segment.scan;
@@ -166,69 +176,36 @@ pub(crate) fn clean_up(files: &dyn Files, directory: &Path, recovered: &Recovere
     files.sync_directory(directory)
 }
 
-/// Scans segments given by generation, path and length.
-fn scan_all(
-    files: &dyn Files,
-    segments: Vec<(u64, PathBuf, u64)>,
-    options: &Options,
-    scanned: &mut Vec<Scanned>,
-) -> Result<(), OpenError> {
-    // Uncached reads are 1.5 to 2 times as fast as mappings, whose pages the kernel has to allocate.
-    let direct_bytes = |bytes: u64| match usize::try_from(bytes) {
-        Ok(bytes) if options.direct && bytes <= SEGMENT_BYTES_MAX && bytes.is_multiple_of(BLOCK_BYTES) => {
-            bytes
-        }
-        _ => 0,
-    };
-    let wanted: Vec<(PathBuf, usize)> =
-        segments.iter().map(|(_, path, bytes)| (path.clone(), direct_bytes(*bytes))).collect();
-    let mut result = Ok(());
-    files.read_each_uncached(&wanted, &mut |at, content| {
-        let (generation, path, bytes) = &segments[at];
-        let scan = match content {
-            Some(content) => scan_content(content, path, *generation, options),
-            None => scan_mapped(files, path, *bytes, (*generation, options)),
-        };
-        match scan {
-            Ok(scan) => {
-                let path = path.clone();
-                scanned.push(Scanned { generation: *generation, path, bytes: *bytes, scan });
-                ControlFlow::Continue(())
-            }
-            Err(error) => {
-                result = Err(error);
-                ControlFlow::Break(())
-            }
-        }
-    });
-    result
-}
-
-fn scan_mapped(
+fn scan_file(
     files: &dyn Files,
     path: &Path,
     bytes: u64,
     (generation, options): (u64, &Options),
 ) -> Result<SegmentScan, OpenError> {
+    if let Some(mut pieces) = options.direct.then(|| Pieces::open(files, path, bytes)).flatten()
+        && let Some(start) = pieces.get(0..SEGMENT_HEADER_BYTES)
+    {
+        check_header(start, path, generation, options)?;
+        if let Some(scan) = scan_content(&mut pieces, generation, options.identity) {
+            return Ok(scan);
+        }
+    }
+    // A mapping shows which pages are unreadable.
     if bytes < SEGMENT_HEADER_BYTES as u64 {
         return Ok(SegmentScan::default());
     }
     let length = usize::try_from(bytes).map_err(|_| IoError::new("map", path, libc_overflow()))?;
     let file = files.open(path, OpenOptions::default())?;
     let mapping = files.map(&file, length)?;
-    let mut scan = scan_content(&mapping, path, generation, options)?;
+    check_header(&mapping, path, generation, options)?;
+    let mut scan = scan_segment(&mapping, generation, options.identity);
     if let Some(unreadable) = mapping.damaged() {
         mark_unreadable(&mut scan, unreadable);
     }
     Ok(scan)
 }
 
-fn scan_content(
-    content: &[u8],
-    path: &Path,
-    generation: u64,
-    options: &Options,
-) -> Result<SegmentScan, OpenError> {
+fn check_header(content: &[u8], path: &Path, generation: u64, options: &Options) -> Result<(), OpenError> {
     if let Some(version) = format_version(content).filter(|version| *version != FORMAT_VERSION) {
         return Err(OpenError::OtherFormat { path: path.to_owned(), version });
     }
@@ -243,7 +220,7 @@ fn scan_content(
             });
         }
     }
-    Ok(scan_segment(content, generation, options.identity))
+    Ok(())
 }
 
 /// `EOVERFLOW`: the file is too long to be mapped on this machine.
@@ -325,7 +302,12 @@ fn analyze_all(
             sparse,
         });
     }
+    let newest =
+        segments.last().map(|it| SegmentMark { generation: it.generation, base_index: it.base_index });
+    let newest = newest.unwrap_or_default();
     let report = RecoveryReport {
+        newest,
+        is_cut_short: used.iter().any(|it| it.generation == newest.generation && it.is_cut_short()),
         first_index: segments.first().map_or(start.index, |first| first.base_index) + 1,
         last_index: analysis.last.index,
         watermark: analysis.watermark,

@@ -1,9 +1,10 @@
-//! Scans the bytes of a segment. It does no I/O and accepts arbitrary bytes without a panic.
+//! Scans the bytes of a segment. It accepts arbitrary bytes without a panic.
 
 use crate::layout::{
     BLOCK_HEADER_BYTES, BlockHeader, Identity, SEGMENT_HEADER_BYTES, SegmentHeader, Unpacker,
 };
 
+use super::pieces::Content;
 use super::report::DamageCause;
 
 const PAGE_BYTES: usize = 4096;
@@ -45,12 +46,23 @@ pub struct SegmentScan {
 
 /// Scans `bytes` for blocks of the given generation.
 pub fn scan_segment(bytes: &[u8], generation: u64, identity: Identity) -> SegmentScan {
-    let header = SegmentHeader::decode(bytes).filter(|header| header.generation == generation);
+    scan_content(&mut { bytes }, generation, identity).expect("bytes in memory are readable")
+}
+
+/// Like [`scan_segment`]. Returns `None` if a part cannot be read.
+pub(super) fn scan_content(
+    content: &mut impl Content,
+    generation: u64,
+    identity: Identity,
+) -> Option<SegmentScan> {
+    let length = content.length();
+    let header = SegmentHeader::decode(content.get(0..SEGMENT_HEADER_BYTES.min(length))?);
+    let header = header.filter(|header| header.generation == generation);
     let mut scan = SegmentScan { header, ..SegmentScan::default() };
     let mut offset = SEGMENT_HEADER_BYTES;
     let mut empty_since = None;
-    while offset + PAGE_BYTES <= bytes.len() {
-        let advance = match scan_page(&bytes[offset..], offset, generation, identity) {
+    while offset + PAGE_BYTES <= length {
+        let advance = match scan_page(content, offset, generation, identity)? {
             Page::Block(block) => {
                 close_empty(&mut scan, &mut empty_since, offset);
                 scan.blocks.push(block);
@@ -81,9 +93,9 @@ pub fn scan_segment(bytes: &[u8], generation: u64, identity: Identity) -> Segmen
         offset += advance;
     }
     if let Some((start, DamageCause::Checksum)) = empty_since {
-        close_empty(&mut scan, &mut Some((start, DamageCause::Checksum)), bytes.len());
+        close_empty(&mut scan, &mut Some((start, DamageCause::Checksum)), length);
     }
-    scan
+    Some(scan)
 }
 
 enum Page {
@@ -118,17 +130,18 @@ pub(crate) fn block_header_at(
     if header.offset == offset as u64 { Ok(header) } else { Err(DamageCause::Misdirected) }
 }
 
-fn scan_page(bytes: &[u8], offset: usize, generation: u64, identity: Identity) -> Page {
-    let header = match block_header_at(bytes, offset, generation) {
+fn scan_page(content: &mut impl Content, offset: usize, generation: u64, identity: Identity) -> Option<Page> {
+    let header = match block_header_at(content.get(offset..offset + PAGE_BYTES)?, offset, generation) {
         Ok(header) => header,
-        Err(DamageCause::Misdirected) => return Page::Misdirected,
-        Err(cause) => return Page::Empty(cause),
+        Err(DamageCause::Misdirected) => return Some(Page::Misdirected),
+        Err(cause) => return Some(Page::Empty(cause)),
     };
-    if header.length as usize > bytes.len() {
-        return Page::Empty(DamageCause::Checksum);
+    let end = offset + header.length as usize;
+    if end > content.length() {
+        return Some(Page::Empty(DamageCause::Checksum));
     }
-    let content = &bytes[BLOCK_HEADER_BYTES..][..header.content_bytes as usize];
-    if is_intact(content, &header, identity) { Page::Block(header) } else { Page::Broken(header) }
+    let entries = &content.get(offset..end)?[BLOCK_HEADER_BYTES..][..header.content_bytes as usize];
+    Some(if is_intact(entries, &header, identity) { Page::Block(header) } else { Page::Broken(header) })
 }
 
 /// Checks all entries of a block against its header.

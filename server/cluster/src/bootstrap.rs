@@ -58,6 +58,9 @@ pub struct BootstrapRecord {
     /// Present once the broker has received the cluster's settings of the history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<SettingsRecord>,
+    /// Whether a named job limit has hosts. It is absent until the broker has received the metadata.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_host_limits: Option<bool>,
     /// The term of partition 1 from which the stored topics and placement are known.
     #[serde(skip_serializing_if = "is_zero")]
     pub catalog_term: u64,

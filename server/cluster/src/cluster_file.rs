@@ -9,7 +9,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use tidemill_core::io::{RealFiles, replace_file};
 
-use super::{ClusterRow, ReplicaPlacement};
+use super::{ClusterRow, ReplicaPlacement, checked_text};
 
 const NAME: &str = "cluster.toml";
 
@@ -30,6 +30,7 @@ pub fn load(directory: &Path, initial_broker_count: u32) -> io::Result<ReplicaPl
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(placement),
         Err(error) => return Err(error),
     };
+    checked_text::verify(&text).map_err(io::Error::other)?;
     let contents: Contents =
         toml::from_str(&text).map_err(|error| io::Error::other(error.message().to_owned()))?;
     if contents.change.iter().any(|row| row.brokers.is_empty() || row.change == 0) {
@@ -49,7 +50,7 @@ pub fn load(directory: &Path, initial_broker_count: u32) -> io::Result<ReplicaPl
 pub fn save(directory: &Path, placement: &ReplicaPlacement) -> io::Result<()> {
     let contents = Contents { change: placement.rows().cloned().collect() };
     let text = toml::to_string(&contents).map_err(io::Error::other)?;
-    Ok(replace_file(&RealFiles, &directory.join(NAME), text.as_bytes())?)
+    Ok(replace_file(&RealFiles, &directory.join(NAME), checked_text::sealed(&text).as_bytes())?)
 }
 
 #[cfg(test)]

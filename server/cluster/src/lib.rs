@@ -12,12 +12,13 @@
 pub mod admission;
 pub mod bootstrap;
 mod cancellation;
+mod capacity;
 mod catalog;
 mod changes;
+pub mod checked_text;
 pub mod cluster_file;
 pub mod cut;
 mod distribution;
-pub mod epochs_file;
 mod following;
 mod foreign_brokers;
 mod gossip;
@@ -49,6 +50,7 @@ mod view;
 mod zone_changes;
 
 pub use cancellation::{CancelRequest, GrowthCancellation};
+pub use capacity::{Capacity, Resources};
 pub use catalog::{Catalog, CatalogContents};
 pub use changes::{ChangeError, ChangeRequest};
 pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};

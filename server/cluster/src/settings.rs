@@ -12,8 +12,9 @@ use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_record::value::JOB_POLICY_ENTRIES;
 
+use crate::capacity::RESOURCES_KEY;
 use crate::history_settings::Inheritance;
-use crate::{ClusterView, HistorySettings, INHERITS_KEY, Metadata};
+use crate::{Catalog, ClusterView, HistorySettings, INHERITS_KEY, Metadata};
 
 /// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
 pub const SINKS_ENTRY: &str = "sinks";
@@ -186,6 +187,7 @@ impl SharedSettings {
     pub fn effective(&self) -> SettingValues {
         let mut values = self.own();
         values.remove(INHERITS_KEY);
+        values.remove(RESOURCES_KEY);
         values.extend(
             OnlineSetting::ALL.into_iter().filter_map(|it| Some((it.name().to_owned(), self.get(it)?))),
         );
@@ -207,6 +209,12 @@ fn registration_entry(broker: BrokerId) -> String {
     format!("brokers/{broker}")
 }
 
+impl Catalog {
+    pub(crate) fn registered_settings(&self, broker: BrokerId) -> Option<SettingValues> {
+        serde_json::from_str(self.metadata().get(&registration_entry(broker))?).ok()
+    }
+}
+
 impl ClusterView {
     /// Whether polls must write the variables of their jobs to the log. They do unless it is known that no reader needs them.
     pub fn logs_job_variables(&self) -> bool {
@@ -223,7 +231,7 @@ impl ClusterView {
         if broker == self.broker_id() {
             return Some(self.settings().own());
         }
-        serde_json::from_str(self.catalog().metadata().get(&registration_entry(broker))?).ok()
+        self.catalog().registered_settings(broker)
     }
 
     /// The METADATA PUT command that registers this broker's values; `None` if the store has them.
@@ -247,6 +255,7 @@ impl ClusterView {
         let differs = |(name, value): &(String, String)| {
             !overrides.contains_key(name)
                 && name != INHERITS_KEY
+                && name != RESOURCES_KEY
                 && OnlineSetting::INHERITED.iter().all(|it| it.name() != name)
                 && members.iter().flatten().any(|other| other.get(name).is_some_and(|other| other != value))
         };

@@ -16,7 +16,7 @@ use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{TopicStage, partition_of_key, slots};
 
-use crate::SharedSettings;
+use crate::{Capacity, SharedSettings};
 
 /// The topic for clients that name none.
 pub const DEFAULT_TOPIC: &str = "default";
@@ -191,9 +191,11 @@ pub struct TopicDirectory {
     deleted: Vec<AtomicBool>,
     broker_count: AtomicU32,
     partition_count_max: u32,
+    capacity: Option<Capacity>,
     level: AgreedLevel,
     settings: Arc<SharedSettings>,
     is_complete: AtomicBool,
+    may_have_host_limits: AtomicBool,
 }
 
 impl TopicDirectory {
@@ -210,9 +212,11 @@ impl TopicDirectory {
             deleted: (0..=PARTITION_COUNT_MAX).map(|_| AtomicBool::new(false)).collect(),
             broker_count: AtomicU32::new(1),
             partition_count_max: PARTITION_COUNT_MAX as u32,
+            capacity: None,
             level: AgreedLevel::default(),
             settings: Arc::default(),
             is_complete: AtomicBool::new(true),
+            may_have_host_limits: AtomicBool::new(true),
         }
     }
 
@@ -220,6 +224,17 @@ impl TopicDirectory {
     #[must_use]
     pub fn with_limits(self, broker_count: u32, partition_count_max: u32) -> Self {
         Self { broker_count: AtomicU32::new(broker_count), partition_count_max, ..self }
+    }
+
+    /// Connects the directory to the catalog.
+    #[must_use]
+    pub(crate) fn with_capacity(self, capacity: Capacity) -> Self {
+        Self { capacity: Some(capacity), ..self }
+    }
+
+    /// The committed topics and the room for more; `None` for a directory without a catalog.
+    pub fn capacity(&self) -> Option<&Capacity> {
+        self.capacity.as_ref()
     }
 
     /// Shares the formats that the cluster has agreed on.
@@ -247,6 +262,16 @@ impl TopicDirectory {
     /// Whether the directory has caught up with the catalog since the start. Until then, a missing topic may exist.
     pub fn is_complete(&self) -> bool {
         self.is_complete.load(Ordering::Acquire)
+    }
+
+    /// Whether a named job limit may have hosts, so that the REST connector needs partition 1.
+    pub fn may_have_host_limits(&self) -> bool {
+        self.may_have_host_limits.load(Ordering::Acquire)
+    }
+
+    /// Sets what is known of such limits.
+    pub fn set_host_limits(&self, has_some: Option<bool>) {
+        self.may_have_host_limits.store(has_some != Some(false), Ordering::Release);
     }
 
     /// Sets [`TopicDirectory::is_complete`].

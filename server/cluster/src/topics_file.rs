@@ -40,10 +40,12 @@ struct Known {
 /// catalog is known.
 pub fn load(directory: &Path, default_partition_count: u32, broker_count: u32) -> Vec<Topic> {
     let Ok(text) = fs::read_to_string(directory.join("topics.toml")) else { return Vec::new() };
-    let contents: Contents = toml::from_str(&text).unwrap_or_else(|error| {
-        tracing::warn!("topics.toml is invalid and will be rewritten: {}", error.message());
-        Contents::default()
-    });
+    let parsed = toml::from_str(&text).map_err(|error: toml::de::Error| error.message().to_owned());
+    let contents: Contents =
+        crate::checked_text::verify(&text).map_err(str::to_owned).and(parsed).unwrap_or_else(|error| {
+            tracing::warn!("topics.toml is invalid and will be rewritten: {error}");
+            Contents::default()
+        });
     let mut end = default_partition_count + 1;
     let mut topics = Vec::new();
     for known in contents.topic {
@@ -93,7 +95,11 @@ pub fn save(directory: &Path, topics: &[Topic]) -> io::Result<()> {
         stage: (topic.stage != TopicStage::Active).then(|| topic.stage.name().to_owned()),
     });
     let text = toml::to_string(&Contents { topic: topic.collect() }).map_err(io::Error::other)?;
-    Ok(replace_file(&RealFiles, &directory.join("topics.toml"), text.as_bytes())?)
+    Ok(replace_file(
+        &RealFiles,
+        &directory.join("topics.toml"),
+        crate::checked_text::sealed(&text).as_bytes(),
+    )?)
 }
 
 #[cfg(test)]

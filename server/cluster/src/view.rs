@@ -1,13 +1,13 @@
 //! A broker's view of its cluster, shared by its shards, gateway threads and helpers. The first shard's gossip writes
 //! it, and each shard writes the roles of its own replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::topology::{Broker, Health, Replica, Role, Topology, TopologySource};
-use crate::{Topic, TopicDirectory};
+use crate::{Capacity, Topic, TopicDirectory};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::AgreedLevel;
@@ -51,6 +51,8 @@ pub struct ClusterView {
     reports: Reports,
     /// The local replicas whose logs are ahead of the clock, each with the time of its log.
     logs_ahead: Mutex<BTreeMap<PartitionId, i64>>,
+    /// The local replicas whose clocks are pinned or shifted, if that is a problem.
+    controlled_clocks: Mutex<BTreeSet<PartitionId>>,
     /// The losses that local replicas have recorded, each with its description.
     local_losses: Mutex<BTreeMap<PartitionId, String>>,
     /// Whether `tidemill cluster bootstrap` has reached this process.
@@ -60,7 +62,7 @@ pub struct ClusterView {
     /// The formats that this broker writes and sends.
     level: AgreedLevel,
     /// The committed topics.
-    catalog: Catalog,
+    catalog: Arc<Catalog>,
     /// The reachable topics.
     topic_directory: Arc<TopicDirectory>,
     leaders: Leaders,
@@ -120,8 +122,11 @@ impl ClusterView {
         let topic_directory = TopicDirectory::new(topic)
             .with_limits(placement.brokers().len() as u32, room)
             .with_level(level.clone());
-        let catalog = Catalog::new(default.partition_count(), placement);
-        let topic_directory = topic_directory.with_settings(Arc::clone(catalog.settings()));
+        let catalog = Arc::new(Catalog::new(default.partition_count(), placement));
+        let default = Topic::default_one(default.partition_count(), default.replication_factor());
+        let capacity = Capacity { catalog: Arc::clone(&catalog), broker: map.broker_id(), default };
+        let topic_directory =
+            topic_directory.with_settings(Arc::clone(catalog.settings())).with_capacity(capacity);
         Self {
             gateway_address,
             zone: None,
@@ -132,6 +137,7 @@ impl ClusterView {
             problems: Problems::default(),
             reports: Reports::default(),
             logs_ahead: Mutex::default(),
+            controlled_clocks: Mutex::default(),
             local_losses: Mutex::default(),
             is_bootstrap_ordered: AtomicBool::new(false),
             is_name_deleted: AtomicBool::new(false),
@@ -243,6 +249,11 @@ impl ClusterView {
         logs.remove(&partition);
         logs.extend(log_ms.map(|ms| (partition, ms)));
         logs.clone()
+    }
+
+    /// The local replicas whose clocks are reported as pinned or shifted.
+    pub fn controlled_clocks(&self) -> MutexGuard<'_, BTreeSet<PartitionId>> {
+        locked(&self.controlled_clocks)
     }
 
     /// Sets the description of a loss that a local replica has recorded.

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! <data-dir>/lock            held by the running broker (flock)
-//!            tidemill.toml   formats, cluster id, partition count, node id and cluster size: written at the
-//!                            first start, while the cluster and its partitions are bootstrapped, and for newer formats
+//!            tidemill.toml   the identity, with a checksum: formats, cluster id, partition count, node id, cluster
+//!                            size, and the epochs of this disk and of the other brokers
 //!            cluster.toml    later changes of the membership and of the partition placement
 //!            topics.toml     the topics that the broker has started, except for the default one
-//!            epochs.json     the epochs of this disk and of the other brokers
+//!            fatal-steps     the steps during which the process has ended
 //!            steady-time     the last time that the broker has trusted for the expiry of data
 //!            deleted/        the files of deleted topics, for a grace period
 //!            io-method.toml  the durable write method that the journal's calibration chose
@@ -15,6 +15,7 @@
 
 pub mod deleted_topics;
 mod durable_dirs;
+mod epochs;
 mod history_mode;
 mod inspect;
 mod moved_away;
@@ -35,12 +36,13 @@ use tidemill_shard::partition_path;
 
 use tidemill_cluster::Topic;
 use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
+use tidemill_cluster::reports::epochs::EpochRecord;
 use tidemill_core::io::{RealFiles, disable_copy_on_write, replace_file};
 use tidemill_core::level::Level;
 
 use tidemill_cluster::{
-    BROKER_COUNT_MAX, Distribution, DistributionError, PartitionMap, ReplicaPlacement, cluster_file,
-    cluster_id_of, topics_file,
+    BROKER_COUNT_MAX, Distribution, DistributionError, PartitionMap, ReplicaPlacement, checked_text,
+    cluster_file, cluster_id_of, topics_file,
 };
 
 pub use durable_dirs::{create_dir_durably, create_partition_dirs};
@@ -59,6 +61,8 @@ pub const RESTORING: &str = "tidemill-restore-unfinished";
 pub const HISTORY: &str = "history";
 /// The directory of the audit log.
 pub const AUDIT: &str = "audit";
+/// The file of [`tidemill_core::fatal_steps`].
+pub const FATAL_STEPS: &str = "fatal-steps";
 /// The directory of a standby's mirror.
 pub const STANDBY: &str = "standby";
 
@@ -203,6 +207,9 @@ pub struct Identity {
     /// The facts that the broker needs before it has the catalog. Releases up to 0.3 do not write this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapRecord>,
+    /// The epochs of this disk and of its peers. A standalone broker has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epochs: Option<EpochRecord>,
 }
 
 fn one() -> u32 {
@@ -240,6 +247,7 @@ impl Identity {
             promoted: wanted.promoted,
             isolated: false,
             bootstrap: Some(bootstrap),
+            epochs: None,
         };
         identity.check()?;
         Ok(identity)
@@ -434,6 +442,7 @@ impl DataDirectory {
         let corrupt = |message: String| DataDirectoryError::Corrupt { path: file.to_path_buf(), message };
         let mut identity: Identity =
             toml::from_str(text).map_err(|error| corrupt(error.message().to_owned()))?;
+        checked_text::verify(text).map_err(|error| corrupt(error.to_owned()))?;
         identity.check().map_err(|error| corrupt(error.to_string()))?;
         let lineage = identity.bootstrap.as_ref().and_then(|it| it.lineage.as_ref());
         if lineage.is_some_and(|it| it.log_id != identity.cluster_id || identity.is_candidate()) {
@@ -449,7 +458,7 @@ impl DataDirectory {
     fn write(path: &Path, identity: &Identity) -> Result<(), DataDirectoryError> {
         let (file, text) =
             (path.join("tidemill.toml"), toml::to_string(identity).expect("an identity is plain TOML"));
-        let written = replace_file(&RealFiles, &file, text.as_bytes());
+        let written = replace_file(&RealFiles, &file, checked_text::sealed(&text).as_bytes());
         written.map_err(|error| unusable("write", &file)(io::Error::from_raw_os_error(error.errno)))
     }
 

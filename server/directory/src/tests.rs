@@ -31,6 +31,7 @@ fn identity(cluster_id: u64, partitions: u32) -> Identity {
         restored: false,
         promoted: false,
         isolated: false,
+        epochs: None,
         bootstrap: Some(BootstrapRecord::of_initial_member()),
     }
 }

@@ -82,3 +82,11 @@ pub use recovery::{
 pub use settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
 pub use spill::{SpillFiles, SpillSettings};
 pub use state_machine::{EffectKind, MemoryHeadroom, Pressure, QueryMetrics, Refusal, aborted};
+
+/// Whether the simulator has removed the guard with this name, to check that it notices. It never has in a release build.
+pub fn is_removed(_guard: &str) -> bool {
+    #[cfg(feature = "sabotage")]
+    return sabotage::ALL.iter().any(|(name, fault)| *name == _guard && sabotage::is_injected(*fault));
+    #[cfg(not(feature = "sabotage"))]
+    false
+}

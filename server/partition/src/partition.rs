@@ -14,7 +14,7 @@ use tidemill_core::shard::Context;
 use tidemill_core::time::{Clock, Now};
 use tidemill_engine::table::{MemoryUse, Registry};
 use tidemill_engine::{Command, Engine};
-use tidemill_journal::{Journal, JournalFatal};
+use tidemill_journal::{FlushPolicy, Journal, JournalFatal};
 use tidemill_raft::message::codec::FRAME_HEADER_BYTES;
 use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{Configuration, Leadership, NodeId, SuspectTail, generation_of};
@@ -111,7 +111,7 @@ pub struct Partition {
     pub(crate) id: PartitionId,
     pub(crate) log: ReplicaLog,
     pub(crate) consensus: Consensus,
-    pub(crate) hard_state: HardStateFile,
+    pub(crate) hard_state: Box<HardStateFile>,
     pub(crate) membership: Membership,
     pub(crate) state: StateMachine,
     pub(crate) snapshots: SnapshotDriver,
@@ -254,6 +254,11 @@ impl Partition {
     /// Whether it has bootstrapped its group since the process started, which implies that the log was empty.
     pub fn has_founded(&self) -> bool {
         self.membership.join.has_founded
+    }
+
+    /// The commit index in the hard state file.
+    pub fn stored_commit_index(&self) -> u64 {
+        self.hard_state.committed().get()
     }
 
     /// The number of corrupt log ranges that have not been repaired from other replicas yet.
@@ -479,6 +484,9 @@ impl Partition {
             let hints = self.commit_hints();
             self.hard_state.track_commit(hints, now_ns);
         }
+        if self.next_hints_ns().is_some_and(|due_ns| due_ns <= now_ns) {
+            self.store_hints(now_ns);
+        }
         self.hard_state.submit(io);
         let applied = self.state.applied();
         let state = (&mut self.state.engine, applied, &mut *self.spill);
@@ -587,6 +595,7 @@ impl Partition {
                     let version = self.hard_state.on_written();
                     self.consensus.raft.hard_state_durable(version);
                     self.membership.join.on_written(&self.hard_state, &mut self.consensus.raft);
+                    self.acknowledge_durable();
                 }
                 Err(error) => self.consensus.fail(fatal(&JournalFatal::Io(error))),
             }
@@ -594,14 +603,26 @@ impl Partition {
             match self.log.journal_mut().on_completion(io, completion) {
                 Ok(Some(durable)) => {
                     self.state.note_durable(durable.get(), now_ns);
-                    let raft = &mut self.consensus.raft;
-                    raft.log_durable(durable, raft.log_epoch());
+                    self.acknowledge_durable();
                 }
                 Ok(None) => return,
                 Err(error) => self.consensus.fail(fatal(&error)),
             }
         }
         self.pump(now_ns);
+    }
+
+    /// Tells Raft of the durable entries. Those of a new segment wait until the hard state names it, so that a start
+    /// notices if its file is lost.
+    fn acknowledge_durable(&mut self) {
+        let (journal, raft) = (self.log.journal(), &mut self.consensus.raft);
+        let durable = match self.settings.journal.flush {
+            FlushPolicy::EveryBatch => {
+                journal.durable_index_within(self.hard_state.note_segment(journal.durable_segment()))
+            }
+            _ => journal.durable_index(),
+        };
+        raft.log_durable(durable.min(raft.log().last()), raft.log_epoch());
     }
 
     /// Handles a frame from another replica. It is dropped if it is corrupt, misaddressed or exceeds a buffer limit.
@@ -686,6 +707,16 @@ impl Partition {
         (!is_quiescent).then_some(self.consensus.next_tick_ns())
     }
 
+    /// When a replica without ticks has to store its commit index, monotonic ns.
+    fn next_hints_ns(&self) -> Option<u64> {
+        self.hard_state.next_hints_ns(self.log.stored_commit()).filter(|_| self.next_tick_ns().is_none())
+    }
+
+    /// Lets a tick pass without effect, so that the replica starts no election.
+    pub fn skip_tick(&mut self, now: Now) {
+        self.consensus.schedule_tick(now.monotonic_ns);
+    }
+
     /// Advances Raft's logical clock and runs the periodic checks.
     pub fn on_tick(&mut self, now: Now) {
         self.consensus.schedule_tick(now.monotonic_ns);
@@ -729,10 +760,22 @@ impl Partition {
         let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());
         let recovery = Some(self.recovery_due_ns).filter(|due_ns| *due_ns > context.now.monotonic_ns);
         let paced = self.pacing.next_deadline_ns(context.now.monotonic_ns);
-        [due, throttled, flush, snapshots, spill, tick, deferred, pause, recovery, paced]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            due,
+            throttled,
+            flush,
+            snapshots,
+            spill,
+            tick,
+            deferred,
+            pause,
+            recovery,
+            paced,
+            self.next_hints_ns(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 }
 

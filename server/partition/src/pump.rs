@@ -215,12 +215,7 @@ impl Partition {
     fn settle_applied(&mut self) {
         let settled = self.state.applied().min(self.log.committed());
         self.state.engine.release(settled);
-        // A group of one has no ticks that store hints. Its first commit lets the next start notice a deleted journal.
-        let is_first = self.hard_state.durable_committed() == Index::ZERO
-            && self.consensus.is_alone()
-            && self.hard_state.is_idle()
-            && self.log.stored_commit() > 0;
-        if self.membership.apply_up_to(settled, &mut self.consensus.raft) || is_first {
+        if self.membership.apply_up_to(settled, &mut self.consensus.raft) {
             // Otherwise, a restart could restore a configuration that needs the vote of a deleted replica.
             let hints = self.commit_hints();
             self.hard_state.write_hints(hints, true);

@@ -36,10 +36,18 @@ pub enum InjectedFault {
     SkipRelay,
     /// Messages expire while subscriptions are in transit.
     ExpireEarly,
+    /// A replica votes although its newest segment is missing.
+    IgnoreLostSegment,
+    /// A replica votes although its newest segment is truncated.
+    IgnoreShortSegment,
+    /// A replica votes although its log ends before its commit index.
+    IgnoreCommitIndex,
+    /// Replicas vote before the peers have reported, and after their disk was recognized as an old copy.
+    VoteAtOnce,
 }
 
 /// All faults with their names.
-pub const ALL: [(&str, InjectedFault); 15] = [
+pub const ALL: [(&str, InjectedFault); 19] = [
     ("skip-durable-vote", InjectedFault::SkipDurableVote),
     ("acknowledge-before-quorum", InjectedFault::AcknowledgeBeforeQuorum),
     ("drop-chain-check", InjectedFault::DropChainCheck),
@@ -55,6 +63,10 @@ pub const ALL: [(&str, InjectedFault); 15] = [
     ("skip-rewind", InjectedFault::SkipRewind),
     ("skip-relay", InjectedFault::SkipRelay),
     ("expire-early", InjectedFault::ExpireEarly),
+    ("ignore-lost-segment", InjectedFault::IgnoreLostSegment),
+    ("ignore-short-segment", InjectedFault::IgnoreShortSegment),
+    ("ignore-commit-index", InjectedFault::IgnoreCommitIndex),
+    ("vote-at-once", InjectedFault::VoteAtOnce),
 ];
 
 thread_local! {

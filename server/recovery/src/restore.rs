@@ -170,6 +170,7 @@ impl Restore {
             restored: true,
             promoted: false,
             isolated: self.is_isolated,
+            epochs: None,
             bootstrap: None,
         };
         identity.check().map_err(|error| Setting(error.to_string()))?;

@@ -68,7 +68,7 @@ use tidemill_cluster::ClusterView;
 use tidemill_partition::{
     EffectKind, NoPeers, Partition, PartitionSettings, Peers, RESOURCE_EXHAUSTED, Refusal,
 };
-pub use topics::{OpenedLog, OrderSender, ShardOrder};
+pub use topics::{OpenedLog, OrderSender, ReplicaProgress, ShardOrder, has_later_generation};
 pub use workload::PartitionMetrics;
 
 /// gRPC's UNAVAILABLE.
@@ -487,7 +487,10 @@ impl ShardApp for BrokerShard {
         }
         for partition in &mut self.partitions {
             if partition.next_tick_ns().is_some_and(|tick| tick <= now.monotonic_ns) {
-                partition.on_tick(now);
+                match self.view.reports().holds_replicas(now.monotonic_ns) {
+                    true => partition.skip_tick(now),
+                    false => partition.on_tick(now),
+                }
             }
         }
         self.has_orders = false;

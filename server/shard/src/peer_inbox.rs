@@ -30,6 +30,12 @@ impl PeerInbox {
     }
 }
 
+/// Whether a frame can make a replica vote, campaign or acknowledge entries.
+fn is_for_consensus(kind: PeerFrameKind) -> bool {
+    use PeerFrameKind::{Consensus, Failover, Heartbeats, TakeOver};
+    matches!(kind, Consensus | Heartbeats | Failover | TakeOver)
+}
+
 /// Delivers a batch of heartbeats or heartbeat responses. Those for partitions of other shards go to the inbox.
 fn on_heartbeats(partitions: &mut [Partition], inbox: &mut PeerInbox, from: BrokerId, body: &[u8], now: Now) {
     let read = batch::decode(body, |id, message| {
@@ -59,12 +65,16 @@ impl BrokerShard {
         let mut inbox = std::mem::take(&mut cluster.inbox);
         let remote = self.outbound.remote().expect("its hub owns the completion");
         let (partitions, now) = (&mut self.partitions, context.clock.now());
+        let reports = self.view.reports();
         remote.hub.on_completion(context.io, completion, &mut |frame| {
             let Some(from) = BrokerId::of_node(frame.from) else { return };
             let Some(kind) = PeerFrameKind::of_number(frame.kind) else {
                 let (broker, partition, kind) = (from.get(), frame.partition, frame.kind);
                 return tracing::warn!(broker, partition, kind, "ignoring a frame of an unknown kind");
             };
+            if reports.holds_replicas(now.monotonic_ns) && is_for_consensus(kind) {
+                return;
+            }
             if kind == PeerFrameKind::Heartbeats {
                 return on_heartbeats(partitions, &mut inbox, from, frame.body, now);
             }

@@ -43,8 +43,8 @@ pub(super) fn publish_loss(view: &ClusterView, partition: &mut Partition, loss: 
         (partition.id(), view.broker_id(), loss.index, view.catalog().metadata());
     let description = match loss.kind {
         LossKind::RolledBack => format!(
-            "partition {id} continues without an intact majority, because the disk of broker {broker} was an old copy that \
-             ended at entry {index}"
+            "partition {id} continues without an intact majority, because the disk of broker {broker} was an old copy \
+             or had lost log files, and ended at entry {index}"
         ),
         LossKind::LateRollback => format!(
             "partition {id} may have lost committed entries, because broker {broker} has voted with an old copy of its disk \

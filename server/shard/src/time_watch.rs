@@ -1,4 +1,5 @@
-//! Watches the times of a shard's partitions: logs that are ahead of the clock, and subscriptions in transit.
+//! Watches the times of a shard's partitions: logs that are ahead of the clock, clocks that a test has left pinned or
+//! shifted, and subscriptions in transit.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Capability;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
-use tidemill_partition::Partition;
+use tidemill_partition::{Partition, is_removed};
 use tidemill_record::frame::encoded;
 use tidemill_record::value::ClockValue;
 use tidemill_record::{ClockIntent, ValueType};
@@ -32,18 +33,41 @@ pub(super) struct TimeWatch {
     ahead: BTreeSet<PartitionId>,
     /// The partitions whose subscriptions this shard reports, because it leads them.
     led: Vec<PartitionId>,
-}
-
-fn is_removed(_guard: &str) -> bool {
-    #[cfg(feature = "sabotage")]
-    return tidemill_partition::sabotage::ALL
-        .iter()
-        .any(|(name, fault)| *name == _guard && tidemill_partition::sabotage::is_injected(*fault));
-    #[cfg(not(feature = "sabotage"))]
-    false
+    /// The partitions that are reported as pinned or shifted; `None` if the broker allows that.
+    controlled: Option<BTreeSet<PartitionId>>,
+    /// The version of the roles at the last check of the clocks.
+    roles_version: u64,
 }
 
 impl BrokerShard {
+    /// Sets whether the clocks of partitions may be pinned or shifted. Otherwise that is a problem.
+    pub fn with_controlled_clock(mut self, is_allowed: bool) -> Self {
+        self.time_watch.controlled = (!is_allowed).then(BTreeSet::new);
+        self
+    }
+
+    fn check_clocks(&mut self) {
+        let Some(reported) = &mut self.time_watch.controlled else { return };
+        // Only a partition with the machine's clock has a log time.
+        let controlled = self.partitions.iter().filter(|it| it.engine().log_time_ms().is_none());
+        let controlled = BTreeSet::from_iter(controlled.map(Partition::id));
+        if controlled == *reported {
+            return;
+        }
+        let mut all = self.view.controlled_clocks();
+        all.retain(|partition| !reported.contains(partition));
+        all.extend(&controlled);
+        *reported = controlled;
+        let message = (!all.is_empty()).then(|| {
+            format!(
+                "the clock of these partitions is pinned or shifted, so their timers and job timeouts do not follow the real \
+                 time: {}; run `tidemill cluster reset-clock`, or start the broker with --controlled-clock",
+                joined(&Vec::from_iter(&*all))
+            )
+        });
+        self.view.problems().set(Problem::ControlledClock, message);
+    }
+
     /// Call this in each turn, before the partitions work.
     pub(super) fn watch_time(&mut self, now: Now) {
         let (view, now_ms) = (&self.view, now.wall.ms());
@@ -55,6 +79,14 @@ impl BrokerShard {
             if is_due || partition.engine().has_overdue_message(now_ms) {
                 hold_messages(view, partition, now_ms);
             }
+            if is_due {
+                partition.engine_mut().watch_workers(now_ms, view.topic_directory().may_have_host_limits());
+            }
+        }
+        // A replica that has just got its role must not appear free of problems until the next poll.
+        let version = view.roles_version();
+        if std::mem::replace(&mut self.time_watch.roles_version, version) != version || is_due {
+            self.check_clocks();
         }
         if is_due {
             self.time_watch.next_poll_ns = now.monotonic_ns + POLL_INTERVAL_NS;

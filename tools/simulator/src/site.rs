@@ -116,6 +116,7 @@ fn removed_guards() -> RemovedGuards {
         use tidemill_partition::sabotage::{InjectedFault, is_injected};
         RemovedGuards {
             epochs: is_injected(InjectedFault::AdmitOutdatedDisk),
+            hold: is_injected(InjectedFault::VoteAtOnce),
             holders: is_injected(InjectedFault::AdmitDuplicate),
             clocks: is_injected(InjectedFault::TrustOwnClock),
             relays: is_injected(InjectedFault::SkipRelay),
@@ -206,7 +207,14 @@ impl Site {
         seed: u64,
     ) -> (Membership, Vec<ShardParts>) {
         let epochs = EpochRecord { address: address(self.number).to_string(), ..self.epochs.clone() };
-        view.reports().start(clock.clone(), storable(Random::new(seed).next_u64()), epochs, removed_guards());
+        let members = view.map().placement().brokers().to_vec();
+        view.reports().start(
+            clock.clone(),
+            storable(Random::new(seed).next_u64()),
+            epochs,
+            &members,
+            removed_guards(),
+        );
         let started_ms = clock.wall().ms() as u64;
         let me = Member {
             node: self.broker_id().node(),

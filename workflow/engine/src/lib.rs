@@ -54,7 +54,8 @@ pub use deployment::ParsedDeployment;
 pub use effects::{Effect, Effects, SendFrame};
 pub use engine::{
     ApplyError, Engine, InstanceEvents, MemoryLimits, Pending, QueryError, QueryResult, Spilling, StateCheck,
-    StateCheckpointLoader, StateLoader, event_of_row, instance_of_row,
+    StateCheckpointLoader, StateLoader, event_of_row, instance_of_row, step_fingerprint,
 };
+pub use job_limits::stored::has_host_limits;
 pub use tidemill_feel::budget::Reading;
 pub use work_limits::WorkLimits;

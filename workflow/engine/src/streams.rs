@@ -1,5 +1,9 @@
 //! Open job streams and their credit. They are volatile: streams affect which jobs are pushed, and the JOB_BATCH
 //! ACTIVATED events contain the result. Replay does not need them.
+//!
+//! Credit shows only that a client's library reads the stream. A stream is therefore *doubted* from the timeout of one of its
+//! jobs until it finishes another. While other workers take jobs of the type, it gets only one job at a time, and none that a
+//! worker has had before. Without other workers, it gets all jobs again after a short pause.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +11,25 @@ use hashbrown::HashMap;
 use tidemill_record::ListBuffer;
 use tidemill_record::frame::StreamOpenFrame;
 use tidemill_record::pattern::matches;
+use tidemill_record::value::JobValue;
 
 use crate::limits::STREAMS_MAX;
+
+/// How long polling workers have to take a job that has timed out on a stream, ms.
+const OFFER_MS: i64 = 500;
+/// How long a worker counts as present after it has taken a job, ms.
+const PRESENCE_MS: i64 = 30_000;
+/// The number of remembered jobs up to which those that have ended are not looked for.
+const HOLDER_COUNT_MIN: usize = 1024;
+
+/// What the jobs of a stream have shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Trust {
+    Trusted,
+    Doubted,
+    /// It is doubted, and has the job with this key to prove itself.
+    Tested(i64),
+}
 
 /// An open job stream.
 #[derive(Debug)]
@@ -29,9 +50,14 @@ pub struct JobStream {
     is_local: bool,
     /// The number of jobs that may be pushed before new credit arrives.
     credit: i64,
+    trust: Trust,
 }
 
 impl JobStream {
+    fn has_room(&self, has_rivals: bool) -> bool {
+        self.credit > 0 && !(has_rivals && matches!(self.trust, Trust::Tested(_)))
+    }
+
     fn may_have(&self, process_id: &str) -> bool {
         let patterns = self.process_ids.as_list::<&str>();
         patterns.is_empty() || patterns.iter().any(|pattern| matches(pattern, process_id))
@@ -51,9 +77,22 @@ struct StreamsOfType {
     next_job_key: Option<i64>,
     /// The number of the last turn in which its waiting jobs were pushed.
     last_turn: u64,
+    /// Until when other workers go before the doubted streams, epoch ms by the machine's clock.
+    rivals_until_ms: Option<i64>,
 }
 
 impl StreamsOfType {
+    fn has_room(&self) -> bool {
+        self.streams.iter().any(|stream| stream.has_room(self.rivals_until_ms.is_some()))
+    }
+
+    /// A worker that may have any job has taken one.
+    fn note_rival(&mut self, now_ms: i64) {
+        if self.streams.iter().any(|stream| stream.trust != Trust::Trusted) {
+            self.rivals_until_ms = Some(now_ms.saturating_add(PRESENCE_MS));
+        }
+    }
+
     /// Jobs that were passed over may go to a stream that has credit now.
     fn look_again(&mut self) {
         (self.is_stuck, self.next_job_key) = (false, None);
@@ -73,6 +112,12 @@ pub struct JobStreams {
     /// The number of types with waiting jobs.
     types_with_waiting_jobs: usize,
     turn_count: u64,
+    /// The stream and the deadline of each pushed job. Some of the jobs may have been canceled.
+    holders: HashMap<i64, (i64, i64)>,
+    /// The number of holders after the last search for such jobs.
+    checked_count: usize,
+    /// Whether a stream may be doubted.
+    has_doubts: bool,
     /// Whether new jobs wait for a later entry even if a stream has credit.
     pub(crate) defers_pushes: bool,
 }
@@ -109,6 +154,7 @@ impl JobStreams {
             process_ids,
             is_local,
             credit: i64::from(frame.credit),
+            trust: Trust::Trusted,
         });
         of_type.look_again();
         true
@@ -153,13 +199,17 @@ impl JobStreams {
 
     /// Selects the next stream with credit for a job of this type and process in round-robin order, and uses one credit.
     /// Local streams come first. A job that was leased before goes only to a stream with leases.
-    pub(crate) fn select(&mut self, job_type: &str, process_id: &str, is_leased: bool) -> Option<&JobStream> {
-        let of_type = self.by_type.get_mut(job_type)?;
+    pub(crate) fn select(&mut self, job_key: i64, job: &JobValue<'_>, now_ms: i64) -> Option<&JobStream> {
+        let of_type = self.by_type.get_mut(job.job_type)?;
+        let has_rivals = of_type.rivals_until_ms.is_some();
         let count = of_type.streams.len();
         let turns = (0..count).map(|step| (of_type.next_index + step) % count);
         let mut takers = turns.filter(|index| {
             let stream = &of_type.streams[*index];
-            stream.credit > 0 && stream.may_have(process_id) && (stream.with_lease || !is_leased)
+            stream.has_room(has_rivals)
+                && stream.may_have(job.bpmn_process_id)
+                && (stream.with_lease || job.lease_token.is_empty())
+                && (stream.trust == Trust::Trusted || !has_rivals || job.worker.is_empty())
         });
         let local = takers.clone().find(|index| of_type.streams[*index].is_local);
         let Some(found) = local.or_else(|| takers.next()) else {
@@ -169,10 +219,92 @@ impl JobStreams {
         };
         of_type.next_index = (found + 1) % count;
         let stream = &mut of_type.streams[found];
+        if stream.trust != Trust::Trusted {
+            stream.trust = Trust::Tested(job_key);
+        } else if self.has_doubts && stream.process_ids.is_empty() {
+            of_type.note_rival(now_ms);
+        }
+        let stream = &mut of_type.streams[found];
         stream.credit -= 1;
         assert!(stream.credit >= 0, "credit is spent only where there is some");
         self.spent.push(stream.stream_id);
         Some(stream)
+    }
+
+    /// Remembers the stream that gets a job. `is_activated` tells whether a job still has a deadline.
+    pub(crate) fn note_push(
+        &mut self,
+        job_key: i64,
+        holder: (i64, i64),
+        is_activated: impl Fn(i64, i64) -> bool,
+    ) {
+        if self.holders.len() >= HOLDER_COUNT_MIN.max(2 * self.checked_count) {
+            self.holders.retain(|key, (_, deadline)| is_activated(*key, *deadline));
+            self.checked_count = self.holders.len();
+        }
+        self.holders.insert(job_key, holder);
+    }
+
+    /// A worker has sent a command for its job.
+    pub(crate) fn note_answer(&mut self, job_key: i64) {
+        if let Some((stream_id, _)) = self.holders.remove(&job_key).filter(|_| self.has_doubts) {
+            self.set_trust(stream_id, Trust::Trusted);
+        }
+    }
+
+    /// A job has timed out, so the stream that had it is doubted.
+    pub(crate) fn note_timeout(&mut self, job_key: i64, (job_type, deadline): (&str, i64), now_ms: i64) {
+        let Some((stream_id, _)) = self.holders.remove(&job_key).filter(|it| it.1 == deadline) else {
+            return;
+        };
+        self.set_trust(stream_id, Trust::Doubted);
+        if let Some(of_type) = self.by_type.get_mut(job_type).filter(|_| self.types.contains_key(&stream_id))
+        {
+            of_type.rivals_until_ms = of_type.rivals_until_ms.max(Some(now_ms.saturating_add(OFFER_MS)));
+            self.has_doubts = true;
+        }
+    }
+
+    fn set_trust(&mut self, stream_id: i64, trust: Trust) {
+        if self
+            .stream_mut(stream_id)
+            .is_some_and(|stream| std::mem::replace(&mut stream.trust, trust) != trust)
+        {
+            self.by_type
+                .get_mut(&self.types[&stream_id])
+                .expect("a stream stands under its type")
+                .look_again();
+        }
+    }
+
+    /// A poll that may have any job has taken one.
+    pub(crate) fn note_poll(&mut self, job_type: &str, now_ms: i64) {
+        if let Some(of_type) = self.has_doubts.then(|| self.by_type.get_mut(job_type)).flatten() {
+            of_type.note_rival(now_ms);
+        }
+    }
+
+    /// Lets doubted streams have jobs again if no other worker has come, or if their test job has gone without an answer.
+    pub(crate) fn review_doubts(&mut self, now_ms: i64, is_activated: impl Fn(i64, i64) -> bool) {
+        if !std::mem::take(&mut self.has_doubts) {
+            return;
+        }
+        for of_type in self.by_type.values_mut() {
+            // The clock may have been set back.
+            let is_over = |until_ms: &mut i64| !(1..=PRESENCE_MS).contains(&until_ms.saturating_sub(now_ms));
+            let mut has_changed = of_type.rivals_until_ms.take_if(is_over).is_some();
+            for stream in &mut of_type.streams {
+                if let Trust::Tested(key) = stream.trust
+                    && !self.holders.get(&key).is_some_and(|(_, deadline)| is_activated(key, *deadline))
+                {
+                    (stream.trust, has_changed) = (Trust::Doubted, true);
+                }
+                self.has_doubts |= stream.trust != Trust::Trusted;
+            }
+            if has_changed {
+                of_type.look_again();
+            }
+        }
     }
 
     /// Makes a new job of this type wait, if pushes are deferred or if it is not next in the order of its policy. It does not
@@ -206,11 +338,8 @@ impl JobStreams {
         if self.types_with_waiting_jobs == 0 {
             return None;
         }
-        let may_push = |of_type: &StreamsOfType| {
-            of_type.has_waiting_jobs
-                && !of_type.is_stuck
-                && of_type.streams.iter().any(|stream| stream.credit > 0)
-        };
+        let may_push =
+            |of_type: &StreamsOfType| of_type.has_waiting_jobs && !of_type.is_stuck && of_type.has_room();
         let candidates = self.by_type.iter().filter(|(_, of_type)| may_push(of_type));
         candidates.min_by_key(|(_, of_type)| of_type.last_turn).map(|(job_type, _)| job_type.as_str())
     }
@@ -225,9 +354,7 @@ impl JobStreams {
 
     /// Whether a stream for jobs of the type has credit, though perhaps not for those of any process.
     pub(crate) fn has_credit(&self, job_type: &str) -> bool {
-        self.by_type
-            .get(job_type)
-            .is_some_and(|of_type| of_type.streams.iter().any(|stream| stream.credit > 0))
+        self.by_type.get(job_type).is_some_and(StreamsOfType::has_room)
     }
 
     /// The first job of the type that is worth a look.
@@ -289,6 +416,37 @@ mod tests {
         assert!(streams.open(&frame, true));
     }
 
+    fn job(worker: &str) -> JobValue<'_> {
+        JobValue { job_type: "t", bpmn_process_id: "p", worker, ..JobValue::default() }
+    }
+
+    #[test]
+    fn a_stream_whose_job_has_timed_out_yields_to_other_workers() {
+        let mut streams = JobStreams::default();
+        let push = |streams: &mut JobStreams, key, worker| {
+            let stream_id = streams.select(key, &job(worker), 0)?.stream_id;
+            streams.note_push(key, (stream_id, 7), |_, _| true);
+            Some(stream_id)
+        };
+        open(&mut streams, 1, 99);
+        assert_eq!(push(&mut streams, 10, ""), Some(1));
+        streams.note_timeout(10, ("t", 7), 0);
+        assert_eq!(push(&mut streams, 10, "hung"), None, "polls get their chance");
+        streams.review_doubts(OFFER_MS, |_, _| true);
+        assert_eq!([10, 11].map(|key| push(&mut streams, key, "hung")), [Some(1); 2], "nobody else has come");
+        streams.note_timeout(10, ("t", 7), 0);
+        assert!(
+            streams.open(
+                &StreamOpenFrame { stream_id: 2, job_type: "t", credit: 99, ..Default::default() },
+                false
+            )
+        );
+        let taken = [(10, "hung"), (12, ""), (13, ""), (14, "")].map(|(key, it)| push(&mut streams, key, it));
+        assert_eq!(taken, [2, 1, 2, 2].map(Some), "it gets one new job");
+        streams.note_answer(12);
+        assert_eq!([15, 16].map(|key| push(&mut streams, key, "")), [Some(1); 2], "it has proven itself");
+    }
+
     #[test]
     fn local_streams_come_first() {
         let mut streams = JobStreams::default();
@@ -297,12 +455,12 @@ mod tests {
         open(&mut streams, 1, 2);
         open(&mut streams, 2, 1);
         let taken: Vec<_> =
-            (0..6).map(|_| streams.select("t", "p", false).map(|stream| stream.stream_id)).collect();
+            (0..6).map(|_| streams.select(1, &job(""), 0).map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(1), Some(2), Some(1), Some(9), Some(9), None]);
         streams.add_credit(9, 1);
         streams.add_credit(2, 1);
         let taken: Vec<_> =
-            (0..2).map(|_| streams.select("t", "p", false).map(|stream| stream.stream_id)).collect();
+            (0..2).map(|_| streams.select(1, &job(""), 0).map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(2), Some(9)]);
     }
 
@@ -311,7 +469,7 @@ mod tests {
         let mut streams = JobStreams::default();
         open(&mut streams, 1, 5);
         streams.add_credit(1, -1);
-        assert!(streams.select("t", "p", false).is_none() && streams.type_to_push().is_none());
+        assert!(streams.select(1, &job(""), 0).is_none() && streams.type_to_push().is_none());
         open(&mut streams, 1, 2);
         assert_eq!(
             (streams.type_to_push(), streams.types.len()),
@@ -319,12 +477,12 @@ mod tests {
             "a job waits for the stream"
         );
         assert!(
-            streams.select("t", "p", false).is_some()
-                && streams.select("t", "p", false).is_some()
-                && streams.select("t", "p", false).is_none()
+            streams.select(1, &job(""), 0).is_some()
+                && streams.select(1, &job(""), 0).is_some()
+                && streams.select(1, &job(""), 0).is_none()
         );
         streams.refund_last();
-        assert!(streams.select("t", "p", false).is_some());
+        assert!(streams.select(1, &job(""), 0).is_some());
     }
 
     #[test]
@@ -364,11 +522,11 @@ mod tests {
         open(&mut streams, 1, 2);
         open(&mut streams, 2, 1);
         let taken: Vec<_> =
-            (0..4).map(|_| streams.select("t", "p", false).map(|stream| stream.stream_id)).collect();
+            (0..4).map(|_| streams.select(1, &job(""), 0).map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(1), Some(2), Some(1), None]);
         streams.add_credit(2, 1);
-        assert_eq!(streams.select("t", "p", false).map(|stream| stream.stream_id), Some(2));
-        assert!(streams.select("other", "p", false).is_none());
+        assert_eq!(streams.select(1, &job(""), 0).map(|stream| stream.stream_id), Some(2));
+        assert!(streams.select(1, &JobValue { job_type: "other", ..job("") }, 0).is_none());
         assert_eq!(streams.type_to_push(), None, "starved, but without credit");
         streams.add_credit(1, 1);
         assert_eq!(streams.type_to_push(), Some("t"));

@@ -247,6 +247,29 @@ fn a_banned_instance_has_no_activatable_jobs_and_no_due_items() {
 }
 
 #[test]
+fn a_step_that_has_ended_the_process_twice_bans_only_its_instance() {
+    use tidemill_record::{JobIntent, ValueType};
+    let prepare = |fatal_steps| {
+        let mut harness = Harness::with(tidemill_engine::EngineConfig { fatal_steps, ..config() });
+        harness.deploy(&["one_task.bpmn"]);
+        let instances = [(); 2].map(|()| harness.create("one_task", json!({})));
+        let jobs = harness.activate("one_task", 2);
+        (harness, instances, jobs)
+    };
+    let job = prepare(Vec::new()).2[0].to_le_bytes();
+    let step = tidemill_engine::step_fingerprint(ValueType::Job, JobIntent::Complete.into(), &job);
+    let (mut harness, [fatal, other], jobs) = prepare(vec![step]);
+    let caused = harness.complete(jobs[0], json!({}));
+    assert_eq!(
+        find(&caused, "ERROR", "CREATED").expect("an ERROR record")["value"]["processInstanceKey"],
+        fatal
+    );
+    harness.complete(jobs[1], json!({}));
+    assert!(harness.is_completed(other) && !harness.is_completed(fatal));
+    harness.check_replay();
+}
+
+#[test]
 fn a_backfill_has_the_variables_of_an_instance_whose_activation_is_pending() {
     let mut harness = Harness::with(tidemill_engine::EngineConfig { max_commands_in_batch: 1, ..config() });
     harness.deploy(&["one_task.bpmn"]);

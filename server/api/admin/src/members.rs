@@ -134,6 +134,9 @@ impl ClusterRoutes {
         let plan = |placement: &ReplicaPlacement| self.view().plan_change(placement, request);
         let mut change = self.commit_planned(true, plan)?;
         change.added = when_reachable(|| self.view().plan_growth(&change.after, request))?;
+        if let Some(capacity) = self.view().topic_directory().capacity() {
+            capacity.check_change(&change.before, &change.after, change.added.as_ref())?;
+        }
         if !request.dry_run {
             // New partitions are created on the new brokers, so they do not have to move.
             change.after = self.commit_planned(false, plan)?.after;

@@ -20,6 +20,11 @@ pub fn agreed_level() -> Level {
     thread_local::with(|requests| requests.agreed_level())
 }
 
+/// Whether a named job limit may have hosts, as far as this broker knows without asking partition 1.
+pub fn may_have_host_limits() -> bool {
+    thread_local::with(|requests| requests.may_have_host_limits())
+}
+
 /// Checks that the broker knows the cluster's topics and brokers.
 ///
 /// # Errors
@@ -52,6 +57,19 @@ pub fn named(principal: &Principal, name: &str) -> Result<Topic, ApiError> {
     thread_local::with(|requests| {
         requests.topic_named(principal, name).map(|index| requests.topic(index).topic.clone())
     })
+}
+
+/// Like [`named`], and also finds a topic of the catalog that this broker has not started.
+///
+/// # Errors
+/// NOT_FOUND.
+pub fn committed(principal: &Principal, name: &str) -> Result<Topic, ApiError> {
+    named(principal, name)
+        .or_else(|error| of_catalog(name).filter(|topic| principal.may_act_for(&topic.tenant)).ok_or(error))
+}
+
+fn of_catalog(name: &str) -> Option<Topic> {
+    thread_local::with(|requests| requests.capacity()?.committed_topic(name))
 }
 
 /// The topic of a key, if the caller may use it.
@@ -99,13 +117,14 @@ pub fn default_replication_factor(name: &str) -> u32 {
     thread_local::with(|requests| requests.default_replication_factor(name))
 }
 
-/// Checks a new topic against the limits that the catalog does not know: the number of brokers and their capacity.
+/// Checks a new topic against the limits that the catalog does not know: the number of brokers, and their shards, open files
+/// and memory.
 ///
 /// # Errors
 /// INVALID_ARGUMENT.
 pub fn check_new(topic: &Topic) -> Result<(), ApiError> {
     let existing = all();
-    if existing.iter().any(|known| known.name == topic.name) {
+    if existing.iter().any(|known| known.name == topic.name) || of_catalog(&topic.name).is_some() {
         return Ok(());
     }
     let (brokers, partitions_max) = thread_local::with(|requests| requests.topic_limits());
@@ -122,5 +141,6 @@ pub fn check_new(topic: &Topic) -> Result<(), ApiError> {
              start it with more --shards"
         )));
     }
-    Ok(())
+    thread_local::with(|requests| requests.capacity().map_or(Ok(()), |it| it.check_topic(topic)))
+        .map_err(invalid)
 }

@@ -66,7 +66,7 @@ impl Config {
             .filter(|it| !given.contains_key(*it));
         let inherits = (INHERITS_KEY.to_owned(), Vec::from_iter(inherits).join(","));
         let declarations = Settings::declarations().into_iter().filter(|it| it.scope == Scope::Cluster);
-        declarations.filter_map(value).chain([inherits]).collect()
+        declarations.filter_map(value).chain([inherits, self.host.resources().entry()]).collect()
     }
 }
 

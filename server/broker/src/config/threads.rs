@@ -1,5 +1,6 @@
 //! The default numbers of partitions and threads for a host. See `docs/benchmarks/scaling.md` for the measurements.
 
+use tidemill_cluster::Resources;
 use tidemill_core::descriptors;
 use tidemill_core::limits::{GATEWAY_COUNT_MAX, SHARD_COUNT_MAX};
 
@@ -34,6 +35,11 @@ impl Host {
     pub fn new(cores: usize, memory_bytes: u64) -> Self {
         let files = usize::try_from(descriptors::raise_limit()).unwrap_or(usize::MAX);
         Self { cores: cores.min(files.div_ceil(CORE_FILES)), memory_bytes, files }
+    }
+
+    /// The limits that determine how many replicas the broker can hold.
+    pub fn resources(self) -> Resources {
+        Resources { files: self.files as u64, memory_mib: self.memory_bytes >> 20 }
     }
 
     fn within_memory(self, count: usize, bytes_each: u64) -> usize {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tidemill_cluster::bootstrap::CANDIDATE_LISTEN_NS;
 use tidemill_cluster::{ClusterView, cluster_id_of};
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::PartitionId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
 use tidemill_core::{background, signal};
 use tidemill_directory::{DataDirectory, has_identity};
@@ -49,6 +49,21 @@ pub(super) fn check_new_standalone(config: &Config) -> Result<(), Fatal> {
         }
         None => Ok(()),
     }
+}
+
+/// Refuses more `--partitions` than the broker can hold, before a new data directory records them.
+pub(super) fn check_capacity(config: &Config) -> Result<(), Fatal> {
+    let requested = &config.cluster.requested;
+    let Some(partitions) = requested.partitions.filter(|_| !has_identity(&config.data_dir)) else {
+        return Ok(());
+    };
+    let brokers = requested.cluster_size.unwrap_or(1).max(1);
+    let factor = requested.replication_factor.unwrap_or(1);
+    let replica_count = (u64::from(partitions) * u64::from(factor.min(brokers))).div_ceil(brokers.into());
+    let checked = config.host.resources().check(requested.node_id.unwrap_or(BrokerId(0)), replica_count);
+    checked.map_err(|reason| {
+        Fatal::new(ExitCode::Machine, format!("cannot use --partitions {partitions}: {reason}"))
+    })
 }
 
 /// Examines a data directory before any replica is opened.

@@ -8,8 +8,7 @@ use tidemill_cluster::bootstrap::storable;
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::reports::epochs::{DiskEpochs, EpochRecord};
 use tidemill_cluster::{
-    ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, epochs_file,
-    members_file,
+    ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,
 };
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
@@ -74,7 +73,7 @@ fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<Ep
     let has_replicas =
         directory.hosted().iter().any(|it| directory.partition_path(*it).join("vote").exists());
     let own = if has_replicas { DiskEpochs::of_earlier_release() } else { DiskEpochs::default() };
-    let Some(stored) = epochs_file::load(directory.path()) else {
+    let Some(stored) = directory.epochs().map_err(std::io::Error::other)? else {
         return Ok(EpochRecord { own, address, contact_points, ..EpochRecord::default() });
     };
     if stored.address != address && !contact_points.is_empty() && stored.contact_points != contact_points {
@@ -91,7 +90,7 @@ fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<Ep
 fn record_start(stored: EpochRecord, process: u64, directory: &DataDirectory) -> EpochRecord {
     let mut record = stored.clone();
     record.own.advance(process);
-    epochs_file::save(directory.path(), &record).map_or(stored, |()| record)
+    directory.update(|identity| identity.epochs = Some(record.clone())).map_or(stored, |()| record)
 }
 
 impl Clustering {
@@ -137,6 +136,7 @@ impl Clustering {
             clock.clone(),
             process,
             record_start(epochs, process, directory),
+            directory.placement().brokers(),
             Default::default(),
         );
         let me = Member {

@@ -39,11 +39,11 @@ pub use logging::install as install_log;
 
 use std::sync::Arc;
 
-use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
 use tidemill_core::signal::StopSignals;
-use tidemill_directory::DataDirectory;
+use tidemill_core::{descriptors, fatal_steps};
+use tidemill_directory::{DataDirectory, FATAL_STEPS};
 use tidemill_gateway::HandedSockets;
 
 use crate::config::{Config, Settings};
@@ -98,6 +98,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let joined =
         joined.map_or_else(|| joining::join_if_new(config, &signals, &supervisor), |it| Ok(Some(it)))?;
     if joined.is_none() {
+        bootstrap::check_capacity(config)?;
         bootstrap::check_new_standalone(config)?;
     }
     let wanted = joined.unwrap_or_else(|| config.cluster.requested.clone());
@@ -121,6 +122,10 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     }
     warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
+    // The checksum is added here if an earlier release or an operator has written the file. A full disk only delays that.
+    let _ = directory.update(|_| {});
+    fatal_steps::watch(&directory.path().join(FATAL_STEPS))
+        .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     supervisor.status("replaying the log");
     let machine =
         Arc::new(machine::examine(config, directory.path(), shards::expected_count(config, &directory))?);
@@ -143,7 +148,12 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     tracing::info!("the console is at {}/", endpoints.url(endpoints.http));
     on_ready(endpoints);
     let signal = supervisor.wait(&signals, || running.turn_counts());
-    stop_guard::wait(running.view(), config.settings.stop_patience_seconds(), &supervisor);
+    stop_guard::wait(
+        running.view(),
+        running.topology(),
+        config.settings.stop_patience_seconds(),
+        &supervisor,
+    );
     supervisor.stopping();
     tracing::info!(?signal, "shutting down; refusing new requests and finishing pending ones");
     running.stop()?;

@@ -131,6 +131,9 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             is_restored: identity.restored || engine.is_restored,
             nonce: super::bootstrap::random(),
             idempotency_ms: i64::from(plan.config.settings.idempotency_seconds().get()) * 1_000,
+            fatal_steps: tidemill_core::fatal_steps::repeated(
+                &plan.path().join(tidemill_directory::FATAL_STEPS),
+            ),
             checks_webhooks: plan.config.checks_webhooks,
             has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..engine

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::reports::epochs::EpochRecord;
-use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, epochs_file, topics_file};
+use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
@@ -116,7 +116,7 @@ impl Environment for Broker {
     }
 
     fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError> {
-        Ok(epochs_file::save(self.plan.path(), record).context("epochs.json")?)
+        self.update(|identity| identity.epochs = Some(record.clone()))
     }
 
     fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {

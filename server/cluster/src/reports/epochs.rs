@@ -49,6 +49,15 @@ impl DiskEpochs {
         self.generation > other.generation
     }
 
+    pub(super) fn is_superseded_by(&self, epoch: Epoch) -> bool {
+        !self.is_blank() && epoch.generation > self.generation
+    }
+
+    /// A value that grows with each epoch of a disk.
+    pub fn age(&self) -> (u64, u64) {
+        (self.generation, self.starts.last().map_or(0, |(_, number)| *number))
+    }
+
     /// The latest epoch.
     pub fn latest(&self) -> Option<Epoch> {
         let (token, number) = *self.starts.last().filter(|_| !self.is_blank())?;

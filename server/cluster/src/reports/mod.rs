@@ -10,7 +10,7 @@ mod holders;
 mod relays;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,8 @@ use relays::{Links, Relays};
 pub(crate) const REPORT_INTERVAL_MS: u64 = 500;
 /// A report that another one has overtaken by less than this is merely late.
 const OVERTAKEN_NS_MAX: u64 = 5_000_000_000;
+/// How long a starting broker waits for the reports of the peers that may remember its disk.
+const REPORT_WAIT_NS: u64 = 3_000_000_000;
 /// The minimum time between two log lines about refused processes.
 const LOG_INTERVAL_NS: u64 = 10_000_000_000;
 
@@ -76,6 +78,7 @@ struct Heard {
 #[allow(missing_docs, reason = "each field names its guard")]
 pub struct RemovedGuards {
     pub epochs: bool,
+    pub hold: bool,
     pub holders: bool,
     pub clocks: bool,
     pub relays: bool,
@@ -89,6 +92,10 @@ struct State {
     remembered: Option<Epoch>,
     /// Present while this disk is known to be an old copy: the highest term that a peer has reported.
     rollback: Option<u64>,
+    /// Whether a peer has accepted another disk for this broker since it accepted this process.
+    is_replaced: bool,
+    /// The peers whose first report is awaited, and the end of that wait.
+    awaited: (Vec<BrokerId>, u64),
     heard: BTreeMap<BrokerId, Heard>,
     holders: Holders,
     clocks: Clocks,
@@ -114,6 +121,8 @@ pub struct Reports {
     /// Absent in a standalone broker.
     clock: OnceLock<Clock>,
     state: Mutex<State>,
+    /// See [`Reports::holds_replicas`].
+    held_until_ns: AtomicU64,
     is_clock_confirmed: AtomicBool,
     /// See [`Reports::arrived_until_ms`]; indexed by partition - 1.
     arrived: Vec<AtomicI64>,
@@ -124,6 +133,7 @@ impl Default for Reports {
         Self {
             clock: OnceLock::new(),
             state: Mutex::default(),
+            held_until_ns: AtomicU64::new(0),
             is_clock_confirmed: AtomicBool::new(false),
             arrived: (0..PARTITION_COUNT_MAX).map(|_| AtomicI64::new(0)).collect(),
         }
@@ -132,9 +142,42 @@ impl Default for Reports {
 
 impl Reports {
     /// Call this before any connection is made. `process` is a random number.
-    pub fn start(&self, clock: Clock, process: u64, record: EpochRecord, removed: RemovedGuards) {
-        *locked(&self.state) = State { process, record, removed, ..State::default() };
+    pub fn start(
+        &self,
+        clock: Clock,
+        process: u64,
+        record: EpochRecord,
+        members: &[BrokerId],
+        removed: RemovedGuards,
+    ) {
+        let peers = record.peers.keys().copied().filter(|it| !record.own.is_blank() && members.contains(it));
+        let awaited = (peers.collect(), clock.monotonic_ns() + REPORT_WAIT_NS);
+        let state = &mut *locked(&self.state);
+        *state = State { process, record, removed, awaited, ..State::default() };
+        self.update_hold(state);
         self.clock.set(clock).expect("a process starts once");
+    }
+
+    /// Whether the replicas must neither receive messages nor campaign. That is the case until the peers have had the
+    /// chance to recognize an old copy of the disk, and from then until the replicas have stored that.
+    #[inline]
+    pub fn holds_replicas(&self, now_ns: u64) -> bool {
+        now_ns < self.held_until_ns.load(Ordering::Acquire)
+    }
+
+    fn update_hold(&self, state: &State) {
+        let until_ns = match &state.awaited {
+            _ if state.removed.hold => 0,
+            _ if state.rollback.is_some() || state.is_replaced => u64::MAX,
+            (peers, _) if peers.is_empty() => 0,
+            (_, until_ns) => *until_ns,
+        };
+        self.held_until_ns.store(until_ns, Ordering::Release);
+    }
+
+    /// Whether another disk has taken this one's place while this process was paused or cut off.
+    pub fn is_replaced(&self) -> bool {
+        locked(&self.state).is_replaced
     }
 
     /// The record with the current memory of the peers, and the token of this start.
@@ -155,6 +198,7 @@ impl Reports {
             state.rollback = None;
         }
         state.record.own = own;
+        self.update_hold(state);
     }
 
     /// While this disk is known to be an old copy, the highest term that a peer has reported, within its generation.
@@ -252,6 +296,11 @@ impl ClusterView {
     /// Why a process must not connect, if there is a reason on either side.
     fn refusal(&self, state: &mut State, broker: BrokerId, report: &Report, now_ns: u64) -> Option<String> {
         if !state.removed.holders {
+            let is_superseded = report.remembered.is_some_and(|it| state.record.own.is_superseded_by(it));
+            if is_superseded && state.heard.contains_key(&broker) {
+                state.is_replaced = true;
+                return Some("it has accepted another disk for this broker".to_owned());
+            }
             if let Some(holder) = report.holder.clone().filter(|it| it.process != state.process) {
                 let reason = format!(
                     "it is still connected to another process with this node ID, at {}",
@@ -348,7 +397,12 @@ impl Gatekeeper for ClusterView {
         }) {
             return Some(state.holders.admit(broker, process, report.address));
         }
-        if let Some(reason) = self.refusal(state, broker, &report, now_ns) {
+        let refusal = self.refusal(state, broker, &report, now_ns);
+        if refusal.is_none() {
+            state.awaited.0.retain(|it| *it != broker);
+        }
+        self.reports().update_hold(state);
+        if let Some(reason) = refusal {
             state
                 .heard
                 .get_mut(&broker)

@@ -6,6 +6,8 @@
 //! copy       0 magic u64   8 checksum u64 (XXH3 of 16..368)   16 version u64   24 term u64   32 vote u64
 //!            40 committed u64   48 settled u64   56 cluster u64   64 partition u64   72 status (280 bytes)
 //!            352 and 360 term and index of the last entry that the log may have lost, u64, or zeros
+//!            368 checksum u64 (of 376..392, XOR the first one)   376 and 384 generation and base index of the newest
+//!            segment with acknowledged entries, u64; zeros up to release 0.5
 //!            all little-endian; TMVOTE02 ends at 352; TMVOTE01 ends at 72 and implies a member
 //! ```
 //!
@@ -25,7 +27,7 @@ use tidemill_core::io::{
     AlignedBuffer, Durability, DurableMethod, File, Files, Io, IoError, OpenOptions, Operation, Token,
     WriteBuffer,
 };
-use tidemill_journal::{Identity, checksum};
+use tidemill_journal::{Identity, SegmentMark, checksum};
 use tidemill_raft::{HardState, HardStateWrite, NodeId, SuspectTail};
 
 use crate::membership::replica_state::{REPLICA_STATUS_BYTES, ReplicaState, ReplicaStatus};
@@ -40,6 +42,7 @@ const FILE_BYTES: usize = 2 * SIDE_BYTES;
 const USED_BYTES_V1: usize = 72;
 const USED_BYTES_V2: usize = USED_BYTES_V1 + REPLICA_STATUS_BYTES;
 const USED_BYTES: usize = USED_BYTES_V2 + 16;
+const SEGMENT: std::ops::Range<usize> = USED_BYTES + 8..USED_BYTES + 24;
 
 /// The minimum interval between two routine writes of the hints.
 const HINTS_INTERVAL_NS: u64 = 500_000_000;
@@ -59,6 +62,8 @@ pub struct StoredState {
     pub status: ReplicaStatus,
     /// The entries that the log may have lost at its end. The log no longer shows this once they are overwritten.
     pub suspect_tail: Option<SuspectTail>,
+    /// The newest segment of the log. No entry of a later one has been acknowledged.
+    pub segment: SegmentMark,
 }
 
 /// The progress that the next startup may rely on.
@@ -140,6 +145,10 @@ fn encode(vote: &StoredState, identity: Identity, copy: &mut [u8]) {
     }
     let sum = checksum(&copy[16..USED_BYTES]);
     put(copy, 8, sum);
+    put(copy, SEGMENT.start, vote.segment.generation);
+    put(copy, SEGMENT.start + 8, vote.segment.base_index);
+    let sum = sum ^ checksum(&copy[SEGMENT]);
+    put(copy, USED_BYTES, sum);
 }
 
 fn decode(copy: &[u8], identity: Identity) -> Copy {
@@ -161,7 +170,15 @@ fn decode(copy: &[u8], identity: Identity) -> Copy {
         _ => ReplicaStatus::decode(&copy[USED_BYTES_V1..USED_BYTES_V2]),
     };
     let Some(status) = status else { return Copy::Corrupt };
+    let segment =
+        SegmentMark { generation: u64_at(copy, SEGMENT.start), base_index: u64_at(copy, SEGMENT.start + 8) };
+    if segment != SegmentMark::default()
+        && u64_at(copy, USED_BYTES) != u64_at(copy, 8) ^ checksum(&copy[SEGMENT])
+    {
+        return Copy::Corrupt;
+    }
     Copy::Valid(StoredState {
+        segment,
         version: u64_at(copy, 16),
         state: HardState { term: Term::new(u64_at(copy, 24)), vote: NodeId::new(u64_at(copy, 32)) },
         committed: Index::new(u64_at(copy, 40)),
@@ -307,16 +324,13 @@ impl HardStateFile {
         self.is_hints_only = false;
     }
 
-    /// Stores the suspect tail. Blocks, so it is for startup only, before any entries are appended.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn store_suspect_tail(
-        &mut self,
-        files: &dyn Files,
-        suspect_tail: SuspectTail,
-    ) -> Result<(), IoError> {
-        self.replace(files, StoredState { suspect_tail: Some(suspect_tail), ..self.written })
+    /// Queues a write of the newest segment, if that has changed. Returns the one on the disk.
+    pub fn note_segment(&mut self, segment: SegmentMark) -> SegmentMark {
+        if self.written.segment != segment && self.latest().segment != segment {
+            self.queued = Some(StoredState { segment, ..self.latest() });
+            self.is_hints_only = false;
+        }
+        self.written.segment
     }
 
     /// Queues a write of the suspect tail, unless the latest state already covers it.
@@ -341,6 +355,11 @@ impl HardStateFile {
     /// The replica's status on disk.
     pub fn status(&self) -> ReplicaStatus {
         self.written.status
+    }
+
+    /// The commit index in the file. A power loss may lower it to [`Self::durable_committed`].
+    pub fn committed(&self) -> Index {
+        self.written.committed
     }
 
     /// The term on disk.
@@ -387,6 +406,12 @@ impl HardStateFile {
             self.next_hints_ns = now_ns + HINTS_INTERVAL_NS;
             self.write_hints(hints, is_urgent);
         }
+    }
+
+    /// When [`Self::refresh_hints`] can write this commit index, monotonic ns; `None` if it is written already.
+    pub fn next_hints_ns(&self, committed: u64) -> Option<u64> {
+        let known = self.queued.as_ref().or(self.in_flight.as_ref().map(|(vote, _)| vote));
+        (committed > known.unwrap_or(&self.written).committed.get()).then_some(self.next_hints_ns)
     }
 
     /// Queues a write of a new commit index at once, and flushes it at a limited rate.

@@ -8,8 +8,8 @@ use tidemill_raft::{NodeId, Raft};
 use super::bootstrap::{Bootstrap, BootstrapMessage, BootstrapStep};
 use super::replica_state::{ReplicaState, ReplicaStatus};
 use super::seed::SeedCheck;
-use crate::consensus::hard_state_file::{Found, HardStateFile};
-use crate::{ConsensusSettings, EmptyReplica, Peers, ReplicaFrame};
+use crate::consensus::hard_state_file::HardStateFile;
+use crate::{ConsensusSettings, Peers, ReplicaFrame};
 
 /// The maximum number of unsent messages. Further ones are dropped, and the queries are retried.
 const MESSAGE_COUNT_MAX: usize = 64;
@@ -231,40 +231,5 @@ impl ConsensusSettings {
     /// The incarnation number for a disk that is found empty or corrupt at this startup.
     pub(crate) fn new_incarnation(&self) -> u64 {
         mixed(mixed(self.seed)).max(1)
-    }
-}
-
-/// The status at startup of a replica whose log or snapshot ends at `last`.
-pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusSettings) -> ReplicaStatus {
-    let disk = consensus.new_incarnation();
-    let amnesiac = ReplicaStatus::new(ReplicaState::Amnesiac, disk);
-    let initial_members = &consensus.initial_members.voters;
-    match found {
-        Found::State(vote) if vote.status.state == ReplicaState::Forced && last > Index::ZERO => vote.status,
-        _ if consensus.is_alone() => ReplicaStatus::new(ReplicaState::Member, disk),
-        Found::Lost => amnesiac,
-        Found::Absent | Found::Nothing
-            if last > Index::ZERO || consensus.has_moved || !initial_members.contains(consensus.node) =>
-        {
-            amnesiac
-        }
-        Found::Absent | Found::Nothing => match consensus.if_empty {
-            EmptyReplica::Bootstraps => ReplicaStatus::new(ReplicaState::Member, disk),
-            EmptyReplica::Joins => amnesiac,
-            EmptyReplica::QueriesPeers => ReplicaStatus::new(ReplicaState::Fresh, disk),
-        },
-        // The log is empty, but it had committed entries when the hard state was written.
-        Found::State(vote) if last == Index::ZERO && vote.committed > Index::ZERO => amnesiac,
-        Found::State(vote) => {
-            let took_part = last > Index::ZERO || vote.state.term > Term::ZERO;
-            let state = vote.status.state;
-            // A fresh replica has no term or log. If it does, it crashed before its amnesia became durable.
-            let forgot =
-                state == ReplicaState::Fresh && (took_part || consensus.if_empty == EmptyReplica::Joins);
-            // The leader may consider it rejoined although that never became durable here. A new incarnation tells the
-            // leader that it has to rejoin again.
-            let forgets = forgot || state == ReplicaState::Amnesiac;
-            if forgets { amnesiac } else { vote.status }
-        }
     }
 }

@@ -15,7 +15,7 @@ use tidemill_raft::{Configuration, ConfigurationChange, MemberSet, NodeId, Raft}
 
 pub use bootstrap::BOOTSTRAP_GRACE_NS;
 pub(crate) use configuration::{changed, put_configuration, take_configuration};
-pub(crate) use join::{JoinState, status_at_start};
+pub(crate) use join::JoinState;
 pub(crate) use reconfigure::MemberStep;
 pub use replica_state::ReplicaState;
 

@@ -24,6 +24,7 @@ mod open;
 mod quarantine;
 mod replay;
 mod survey;
+mod voting;
 
 pub use error::ReplicaError;
 pub use failover::{FailoverOrder, FailoverVerdict, ReplicaReport, judge_failover};

@@ -2,21 +2,22 @@
 //! are known to be committed.
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::{Index, Term};
+use tidemill_core::ids::Index;
 use tidemill_core::io::{Io, IoError, Token};
-use tidemill_journal::{FlushPolicy, Journal, LogPosition, Options, RecoveryReport, chain_start};
-use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft, SuspectTail};
+use tidemill_journal::{FlushPolicy, LogPosition, Options, chain_start};
+use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft};
 
 use super::losses::LossFile;
 use super::quarantine::DirectoryReader;
 use super::replay::{ReplayStart, Replayed, corrupt_ranges_after, replay};
+use super::voting::Findings;
 use crate::Partition;
 use crate::consensus::Consensus;
-use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState};
+use crate::consensus::hard_state_file::{Found, StoredState};
 use crate::consistency_check::ConsistencyCheck;
 use crate::log::ReplicaLog;
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
-use crate::membership::{JoinState, Membership, status_at_start};
+use crate::membership::{JoinState, Membership};
 use crate::settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
 use crate::snapshot::{LoadedPartition, SnapshotDriver};
 use crate::spill::{BlockingSpill, Spill};
@@ -70,7 +71,11 @@ impl Partition {
                 "the filesystem does not support O_DIRECT; using buffered writes"
             );
         }
-        let (hard_state, known, status) = open_hard_state(io, &reader, &report, &journal, applied)?;
+        let failed = |error: IoError| Fatal::new(ExitCode::IoFailure, format!("partition {id}: {error}"));
+        let (mut hard_state, found) = reader.open_hard_state(&*io.files()).map_err(failed)?;
+        let findings = Findings { found: &found, report: &report, snapshot: applied };
+        let known = findings.verdict(&consensus);
+        let status = known.status;
         let is_forced = status.state == ReplicaState::Forced;
         let last = journal.last_index().get();
         if consensus.if_empty == EmptyReplica::Bootstraps && last == 0 && !is_alone {
@@ -106,6 +111,19 @@ impl Partition {
             let members = MemberSet::of(&[consensus.node.get()]).expect("one");
             replayed.configuration = Configuration::of_voters(members);
         }
+        let Configuration { voters, outgoing, .. } = &replayed.configuration;
+        let votes_alone = voters.as_slice() == [consensus.node] && outgoing.is_empty();
+        match findings.loss() {
+            Some(loss) if is_alone || votes_alone => refuse_loss(&reader, &loss, last)?,
+            Some(loss) => tracing::warn!(
+                partition = id.get(),
+                "the journal has lost entries: {loss}; this replica does not help to elect a leader that may lack them"
+            ),
+            None => {}
+        }
+        if found != Found::State(known) {
+            hard_state.replace(&*files, known).map_err(failed)?;
+        }
         snapshots.note_log_bytes(replayed.bytes, &journal);
         if replayed.entry_count > 0 {
             let entries = replayed.entry_count;
@@ -134,7 +152,7 @@ impl Partition {
             compactor: Default::default(),
             log: ReplicaLog::new(id, journal, committed, base, helper.clone()),
             consensus: Consensus::new(id, raft, consensus.tick_ns, settings.lag),
-            hard_state,
+            hard_state: Box::new(hard_state),
             membership: Membership::new(id, join, consensus.target, configuration, replayed.changes),
             state: StateMachine::new(
                 id,
@@ -164,63 +182,25 @@ impl Partition {
     }
 }
 
-/// Opens the hard state file and determines this replica's membership status. A suspect tail is recorded durably before
-/// anything is appended to the log.
-fn open_hard_state(
-    io: &dyn Io,
-    reader: &DirectoryReader<'_>,
-    report: &RecoveryReport,
-    journal: &Journal,
-    applied: u64,
-) -> Result<(HardStateFile, StoredState, ReplicaStatus), Fatal> {
-    let files = io.files();
-    let failed = |error: IoError| {
-        let reason = format!("partition {}: {error}", reader.engine.partition_id);
-        Fatal::new(ExitCode::IoFailure, reason)
-    };
-    let (mut file, found) = reader.open_hard_state(&*files).map_err(failed)?;
-    let last = journal.last_index().max(Index::new(applied));
-    check_sole_log(reader, &found, last)?;
-    let status = status_at_start(&found, last, reader.consensus);
-    if !matches!(found, Found::State(_)) || file.status() != status {
-        file.establish(&*files, status).map_err(failed)?;
-    }
-    let mut known = if let Found::State(state) = found { state } else { StoredState::default() };
-    known.suspect_tail = suspect_tail_of(report, &known);
-    if let Some(suspect_tail) = known.suspect_tail.filter(|tail| file.latest().suspect_tail != Some(*tail)) {
-        file.store_suspect_tail(&*files, suspect_tail).map_err(failed)?;
-    }
-    Ok((file, known, status))
-}
-
-/// Keeps the only replica of a partition from starting without the entries that it has committed.
-fn check_sole_log(reader: &DirectoryReader<'_>, found: &Found, last: Index) -> Result<(), Fatal> {
-    let Found::State(StoredState { committed, status, .. }) = *found else { return Ok(()) };
-    if !reader.consensus.is_alone() || status.state != ReplicaState::Member || committed <= last {
-        return Ok(());
-    }
+/// Keeps the only voter of a partition from starting without entries that it has acknowledged.
+fn refuse_loss(reader: &DirectoryReader<'_>, loss: &str, last: u64) -> Result<(), Fatal> {
     let (id, directory) = (reader.engine.partition_id, reader.directory.display());
-    let loss = format!(
-        "the journal in {directory} ends at entry {}, but {} were committed",
-        last.get(),
-        committed.get()
-    );
-    // A delayed flush may lose the end of the log, and a torn write may look like such a loss.
-    if last > Index::ZERO || reader.journal.flush != FlushPolicy::EveryBatch {
-        tracing::error!(partition = id.get(), "{loss}; continuing without the others");
+    let loss = format!("the journal in {directory} has lost entries: {loss}");
+    if reader.journal.flush != FlushPolicy::EveryBatch {
+        tracing::error!(partition = id.get(), "{loss}; a delayed flush permits that");
         return Ok(());
     }
-    let reason = format!("partition {id}: {loss}; bring back the deleted files, or restore a backup");
+    let consensus = reader.consensus;
+    let other = match consensus.target.as_slice() == [consensus.node] {
+        true if last == 0 => "",
+        true => ", or give up the lost commands with `tidemill cluster force --data-dir DIR`",
+        // The lost entries may have added the other voters.
+        false => ", or replace this disk if other brokers have the partition",
+    };
+    let reason = format!(
+        "partition {id}: {loss}, and it knows no other voter; bring back the deleted files, or restore a backup{other}"
+    );
     Err(Fatal::new(ExitCode::Damage, reason))
-}
-
-/// Combines the suspect tail that this recovery found with the one that an earlier startup recorded.
-fn suspect_tail_of(report: &RecoveryReport, known: &StoredState) -> Option<SuspectTail> {
-    let found = report.maybe_acknowledged.map(|lost| SuspectTail {
-        last_term: lost.last_term.map_or(known.state.term, Term::new),
-        last_index: Index::new(lost.last_index),
-    });
-    found.into_iter().chain(known.suspect_tail).reduce(SuspectTail::and)
 }
 
 /// Starts Raft from the durable state. A sole voter campaigns immediately.

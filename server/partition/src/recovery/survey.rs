@@ -15,6 +15,7 @@ use tidemill_raft::{
 use tidemill_record::compact;
 
 use super::ReplicaError::{self, Storage, UnknownFormat};
+use super::voting::Findings;
 use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState, read_hard_state};
 use crate::log::meta_of;
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
@@ -46,6 +47,9 @@ pub struct ReplicaSurvey {
     /// Whether it was restored from a backup and still waits for the other members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_seed: bool,
+    /// Whether its log was once longer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_short: bool,
 }
 
 /// A replica whose broker is not running.
@@ -121,6 +125,8 @@ impl StoppedReplica<'_> {
         };
         let recovered = recovered.map_err(self.context("cannot read the log"))?;
         let start = survey.last_index;
+        survey.is_short =
+            Findings { found: &vote, report: &recovered.report, snapshot: start }.loss().is_some();
         survey.damage = recovered.report.damaged.iter().map(ToString::to_string).collect();
         survey.committed = known.max(start);
         if recovered.last.index > start && survey.damage.is_empty() {

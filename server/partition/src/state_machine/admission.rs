@@ -12,6 +12,8 @@ use tidemill_record::{
 pub const STALL_NS_MAX: u64 = 1_000_000_000;
 /// The largest command that is admitted while the memory is exhausted, bytes.
 const COMMAND_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
+/// Expired messages may always use this much while they wait for another partition, bytes.
+const HELD_MESSAGE_BYTES_MIN: usize = 256 << 10;
 /// The copies of a deployment that must fit: the resources, and the command until it is distributed.
 const DEPLOYMENT_COPY_COUNT: usize = 2;
 
@@ -36,6 +38,8 @@ pub struct Pressure {
     pub state_bytes_beyond: usize,
     /// The size of the state at which the memory is exhausted, and running instances wait.
     pub state_bytes_exhausted: usize,
+    /// The size of the expired messages that wait for another partition.
+    pub held_message_bytes: usize,
     /// Whether the disk is nearly full.
     pub disk_full: bool,
     /// Whether a sink that must see every record is too far behind.
@@ -119,6 +123,15 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
     }
     if !is_new_work(value_type, intent) {
         return None;
+    }
+    // They may use a quarter of the memory that is free for new instances, so other topics always have some.
+    let free_bytes = pressure.state_bytes_max.saturating_sub(pressure.state_bytes);
+    if value_type == ValueType::Message
+        && pressure.held_message_bytes > HELD_MESSAGE_BYTES_MIN.max(free_bytes / 3)
+    {
+        return Some(Refusal::lasting(
+            "too many expired messages wait for an unavailable partition of the topic; see `tidemill status`",
+        ));
     }
     if pressure.sinks_behind && value_type != ValueType::JobBatch {
         let message = "the history or another sink is too far behind; slow down, and see `tidemill sinks`";

@@ -179,6 +179,7 @@ impl StateMachine {
             leftover_commands: self.engine.pending_count(),
             stalled_ns: self.stage_times.stalled_ns(now_ns),
             waits_for_others: self.stage_times.waits_for_others(),
+            held_message_bytes: self.engine.held_message_bytes(),
             state_bytes: self.memory_bytes,
             state_bytes_max: self.memory_bytes_max,
             state_bytes_beyond: self.memory_bytes_beyond,

@@ -34,6 +34,12 @@ impl Reconciler {
     /// Stops this process if it is a duplicate.
     pub(super) fn watch_rival(&self, environment: &mut impl Environment) {
         let (rival, own) = (self.view.reports().rival(), self.view.broker_id());
+        if self.view.reports().is_replaced() {
+            return environment.stop(format!(
+                "another data directory has replaced this one as broker {own} while this process was paused or cut off; \
+                 do not start it again"
+            ));
+        }
         let message = rival.as_ref().map(|Rival { address, witness, .. }| {
             format!(
                 "another process is running as broker {own}, at {address}, so broker {witness} refuses this one; check \

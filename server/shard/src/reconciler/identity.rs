@@ -39,7 +39,7 @@ pub fn conflict_message(cluster_id: u64) -> String {
     format!(
         "this broker bootstrapped a new cluster with an empty data directory, but other brokers expect it in cluster \
          {cluster_id:016x}; to rejoin them, start it with an empty data directory; to keep its new data instead, stop those \
-         brokers and remove `conflict` from tidemill.toml"
+         brokers and remove `conflict` and the checksum from tidemill.toml"
     )
 }
 

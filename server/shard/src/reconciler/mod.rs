@@ -403,6 +403,8 @@ impl Reconciler {
     }
 
     fn take_opened(&mut self, environment: &mut impl Environment) -> Result<(), ShardError> {
+        // Each error pauses the reconciler, so a topic whose replicas all fail reports only one.
+        let mut result = Ok(());
         while let Some(entry) = self.opening.first_entry() {
             let opened = match entry.get().try_recv() {
                 Ok(opened) => opened.map_err(|fatal| ShardError::Open(*entry.key(), fatal)),
@@ -410,13 +412,16 @@ impl Reconciler {
                 Err(TryRecvError::Empty) => break,
             };
             let (partition, _) = entry.remove_entry();
-            let OpenedLog { journal, hold } = opened?;
+            let Ok(OpenedLog { journal, hold }) = opened else {
+                result = result.and(opened.map(drop));
+                continue;
+            };
             self.open.insert(partition);
             self.bootstrap.existing.insert(partition);
             environment.attach(partition, journal);
             drop(hold);
         }
-        Ok(())
+        result
     }
 
     /// Updates the disk space that the shards reserve, and the replicas that gossip reports.

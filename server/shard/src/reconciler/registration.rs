@@ -57,6 +57,7 @@ impl Reconciler {
         let is_standalone = !bootstrap.has_peers && (!bootstrap.restored || record.settings.is_some());
         let has_no_store =
             !self.view.level().has(Capability::MetadataStore) && !bootstrap.existing.is_empty();
+        self.view.topic_directory().set_host_limits(record.has_host_limits);
         settings.set_overrides(record.overrides.clone());
         let stored = record.settings.clone().unwrap_or_default();
         settings.restore(&stored, bootstrap.has_peers, is_standalone || has_no_store);
@@ -100,7 +101,12 @@ impl Reconciler {
         let (lineage, overrides) =
             (self.committed_lineage(metadata).or(record.lineage), self.view.settings().overrides());
         let settings = self.view.settings().record().or(record.settings);
-        self.store_bootstrap(BootstrapRecord { lineage, overrides, settings, ..record }, environment)?;
+        let has_host_limits = Some(tidemill_engine::has_host_limits(metadata.contents()));
+        self.view.topic_directory().set_host_limits(has_host_limits);
+        self.store_bootstrap(
+            BootstrapRecord { lineage, overrides, settings, has_host_limits, ..record },
+            environment,
+        )?;
         self.publish_lineage();
         let names = Vec::from_iter(self.view.differing_settings()).join(", ");
         let message = format!(

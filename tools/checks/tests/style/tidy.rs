@@ -210,7 +210,6 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
             "use `background::spawn`",
             &[
                 "core/resolver/src/dns.rs",
-                "core/src/io/read_ahead.rs",
                 "journal/src/calibrate/cpu_load.rs",
                 "server/recovery/backup/src/parallel.rs",
                 "server/integrations/exporters/src/pipeline.rs",

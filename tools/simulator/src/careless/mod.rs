@@ -5,8 +5,10 @@
 //! After each mistake (`mistakes.rs`), the cluster must either recover with everything that it has acknowledged, or refuse
 //! to serve and report why until the operator follows the manual.
 //!
-//! The scenario `surroundings` has the same operator and workload, and other faults (`surroundings.rs`).
+//! The scenarios `surroundings` and `lost-files` have the same operator and workload, and other faults (`surroundings.rs`,
+//! `lost_files.rs`).
 
+mod lost_files;
 mod mistakes;
 mod surroundings;
 mod volume;
@@ -61,6 +63,13 @@ pub fn run(plan: &Plan, trace: Trace) -> Outcome {
 pub fn run_surroundings(plan: &Plan, trace: Trace) -> Outcome {
     run_world(World::new(plan.seed, swarm_of(plan), trace), |world| {
         world.run_with(|it| operate(it, &SURROUNDINGS))
+    })
+}
+
+/// Runs the scenario `lost-files`.
+pub fn run_lost_files(plan: &Plan, trace: Trace) -> Outcome {
+    run_world(World::new(plan.seed, swarm_of(plan), trace), |world| {
+        world.run_with(|it| operate(it, &lost_files::LOST_FILES))
     })
 }
 

@@ -320,7 +320,7 @@ fn put(world: &mut World, host: usize, name: &str, content: &str) -> bool {
 
 impl Operator<'_> {
     /// Waits until no client or administrator has a call in progress.
-    fn pause_clients(&mut self) -> Result<(), String> {
+    pub(super) fn pause_clients(&mut self) -> Result<(), String> {
         (self.world.common.is_paused, self.next_commands_ns) = (true, u64::MAX);
         for client in &mut self.world.clients {
             if let (Some(stream), Some(process)) =
@@ -333,12 +333,12 @@ impl Operator<'_> {
         self.wait_for_configuration()
     }
 
-    fn resume_clients(&mut self) {
+    pub(super) fn resume_clients(&mut self) {
         (self.world.common.is_paused, self.next_commands_ns) = (false, 0);
     }
 
     /// Commits a metadata entry through a broker, which needs both directions between it and the leader.
-    fn put_through(&mut self, host: usize, name: &str, content: &str) -> Result<(), String> {
+    pub(super) fn put_through(&mut self, host: usize, name: &str, content: &str) -> Result<(), String> {
         self.wait_until(&format!("a commit through machine {host}"), |it| put(it.world, host, name, content))
     }
 
@@ -352,7 +352,7 @@ impl Operator<'_> {
         })
     }
 
-    fn acknowledge_losses(&mut self) -> Result<(), String> {
+    pub(super) fn acknowledge_losses(&mut self) -> Result<(), String> {
         self.wait_for_recovery()?;
         let mut quiet_since_ns = self.world.now_ns;
         self.wait_until("the end of the reports", |it| {

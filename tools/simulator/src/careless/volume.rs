@@ -63,6 +63,14 @@ impl Volume {
         Ok(host)
     }
 
+    /// This disk with the logs and snapshots of an earlier copy.
+    pub fn with_logs_of(mut self, earlier: Self) -> Self {
+        let is_vote = |(path, _): &(PathBuf, Vec<u8>)| path.ends_with("vote");
+        self.files.retain(is_vote);
+        self.files.extend(earlier.files.into_iter().filter(|file| !is_vote(file)));
+        self
+    }
+
     /// Whether another machine has stored a later epoch of this disk.
     pub fn is_known_to_be_old(&self, witness: &Host) -> bool {
         let (own, remembered) =

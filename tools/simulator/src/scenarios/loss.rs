@@ -11,7 +11,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 19] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 20] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -70,6 +70,7 @@ pub const LOSS_SCENARIOS: [(&str, &str); 19] = [
         "surroundings",
         "lasting cuts, wrong clocks, copied and rolled-back disks, and disks that return after a forced recovery",
     ),
+    ("lost-files", "logs lose whole files or their ends, beside lagging replicas and on all brokers"),
 ];
 
 /// Runs a scenario of this module.
@@ -153,6 +154,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Outcome {
             proof = |counts| counts.new_term_crashes;
         }
         "careless-operator" => return crate::careless::run(plan, trace),
+        "lost-files" => return crate::careless::run_lost_files(plan, trace),
         "surroundings" => return crate::careless::run_surroundings(plan, trace),
         other => panic!("no scenario is called {other}"),
     }

@@ -15,10 +15,10 @@ use crate::state::{ElementState, State};
 /// The element instance that a follow-up command continues. For an activation, it is the parent of the new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Subject {
+    /// Whether the command terminates the element instance or its children. Such subjects are sorted last.
+    pub terminates: bool,
     /// The key of the element instance.
     pub key: i64,
-    /// Whether the command terminates the element instance or its children.
-    pub terminates: bool,
 }
 
 impl Subject {

@@ -124,6 +124,12 @@ impl Backlog {
         self.subjects.range((subject, 0)..=(subject, i64::MAX)).map(|(_, position)| *position)
     }
 
+    /// Whether a leftover command may terminate something.
+    pub fn may_terminate(&self, state: &State) -> bool {
+        self.subjects.last().is_some_and(|(subject, _)| subject.terminates)
+            || self.unindexed(state).next().is_some()
+    }
+
     /// Adds the first command that is not in the index yet. A new queue starts with this origin and usage.
     pub fn push(&mut self, command: Classified, origin: Origin, usage: Usage) {
         let Classified { leftover, root, definition_key, is_root_ending } = command;

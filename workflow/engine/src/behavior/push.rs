@@ -70,8 +70,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);
         return true;
     }
-    let Some(stream) = context.streams.select(job.job_type, job.bpmn_process_id, !job.lease_token.is_empty())
-    else {
+    let Some(stream) = context.streams.select(job_key, job, context.keys.now_ms()) else {
         return false;
     };
     let mut variables = context.buffers.take();
@@ -120,13 +119,18 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         jobs: jobs.as_list(),
         ..JobBatchValue::default()
     };
-    let frame = PushFrame { stream_id: stream.stream_id, job_key, job_kind: job.job_kind, job: &pushed };
+    let stream_id = stream.stream_id;
+    let frame = PushFrame { stream_id, job_key, job_kind: job.job_kind, job: &pushed };
     context.effects.frame(FrameKind::Push, &frame);
     let _ = context.log.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &value);
     if context.can_apply(ValueType::JobBatch, JobBatchIntent::Activated, 1) {
         let indexed = JobValue { deadline, ..*job };
         applier::put_encoded_job(context.state, job_key, JobState::Activated, &indexed, &encoded);
     }
+    let deadlines = &context.state.deadlines;
+    context
+        .streams
+        .note_push(job_key, (stream_id, deadline), |key, deadline| deadlines.contains(&(deadline, key)));
     context.buffers.give_list(keys);
     context.buffers.give_list(jobs);
     [encoded, pushed, variables].into_iter().for_each(|buffer| context.buffers.give(buffer));

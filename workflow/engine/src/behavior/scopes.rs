@@ -17,7 +17,8 @@ pub fn terminate_children(context: &mut Context<'_, '_, '_>, scope: &Instance<'_
     true
 }
 
-fn request_terminations(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, key: i64) {
+/// Writes a command that terminates the children. It is a continuation if it has the key of the scope.
+pub fn request_terminations(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, key: i64) {
     let value = ProcessInstanceBatchValue {
         process_instance_key: scope.process_instance_key,
         batch_element_instance_key: scope.key,

@@ -8,7 +8,7 @@ use super::{ad_hoc, ad_hoc_flows, compensations, event_sub_processes, events, in
 use super::{resumption, runtime_instructions};
 use crate::bpmn;
 use crate::context::Context;
-use crate::instance::{Instance, with_instance, with_row};
+use crate::instance::{Instance, with_row};
 use crate::state::ElementState;
 
 fn write_event(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, intent: Intent) {
@@ -206,6 +206,13 @@ pub fn terminate_leaf(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>
 
 /// Writes ELEMENT_TERMINATED and continues with the interrupting boundary event, or with the end of the path.
 pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    if end_terminated(context, instance) {
+        path_terminated(context, instance.flow_scope_key);
+    }
+}
+
+/// Writes ELEMENT_TERMINATED. Returns whether the path has ended, because no boundary event continues it.
+fn end_terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> bool {
     compensations::throw_event_terminated(context, instance);
     let goes_on = context
         .state
@@ -214,21 +221,34 @@ pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance
     let trigger = if goes_on { events::take_boundary_trigger(context, instance) } else { None };
     terminated(context, instance);
     incidents::resolve_of(context, instance);
-    match trigger.filter(|_| !context.state.is_interrupted(instance.process_instance_key)) {
-        Some(trigger) => events::activate_triggered_event(context, instance, trigger),
-        None => path_terminated(context, instance.flow_scope_key),
-    }
+    let Some(trigger) = trigger.filter(|_| !context.state.is_interrupted(instance.process_instance_key))
+    else {
+        return true;
+    };
+    events::activate_triggered_event(context, instance, trigger);
+    false
 }
 
-/// A child of a scope was terminated. Terminates the scope if it is terminating and this was the last child. Completes
-/// it if it is active and has nothing left to do.
-pub fn path_terminated(context: &mut Context<'_, '_, '_>, scope_key: i64) {
-    let Some(scope) = context.state.element(scope_key) else { return };
-    match scope.element_state() {
-        ElementState::Terminating if scope.child_count == 0 => {
-            with_instance(context, scope_key, bpmn::scope_terminated);
+/// A child of a scope was terminated. Ends the terminating scopes around it that are now empty, up to the process
+/// instance. Completes an active scope that has nothing left to do.
+pub fn path_terminated(context: &mut Context<'_, '_, '_>, mut scope_key: i64) {
+    while let Some(scope) = context.state.element(scope_key) {
+        let mut has_ended = false;
+        match scope.element_state() {
+            ElementState::Terminating if scope.child_count == 0 && scope.flow_scope_key < 0 => {
+                with_row(context, scope_key, &scope, bpmn::continue_canceling);
+            }
+            ElementState::Terminating if scope.child_count == 0 => {
+                with_row(context, scope_key, &scope, |context, scope| {
+                    has_ended = end_terminated(context, scope)
+                });
+            }
+            ElementState::Activated => path_completed(context, scope_key),
+            _ => {}
         }
-        ElementState::Activated => path_completed(context, scope_key),
-        _ => {}
+        if !has_ended {
+            return;
+        }
+        scope_key = scope.flow_scope_key;
     }
 }

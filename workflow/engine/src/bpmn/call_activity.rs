@@ -1,6 +1,6 @@
 //! The call activity waits for an instance of another process.
 
-use crate::behavior::{business_ids, calls, incidents, transitions, waiting};
+use crate::behavior::{business_ids, calls, incidents, scopes, transitions, waiting};
 use crate::context::Context;
 use crate::instance::{Instance, StepResult, with_instance};
 use crate::state::ElementState;
@@ -24,10 +24,11 @@ pub fn terminate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     }
 }
 
-/// The called process instance was terminated.
+/// The called process instance was terminated. The call activity ends in a step of its own, because calls nest so deeply
+/// that one command cannot end all callers.
 pub fn called_terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     let row = context.state.element(instance.key).expect("the caller checked that the instance exists");
     if row.element_state() == ElementState::Terminating {
-        transitions::finish_termination(context, instance);
+        scopes::request_terminations(context, instance, instance.key);
     }
 }

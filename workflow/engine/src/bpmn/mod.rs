@@ -277,8 +277,3 @@ pub fn terminate_at_once(context: &mut Context<'_, '_, '_>, instance: &Instance<
         sub_process::end_process(context, instance, transitions::terminated);
     }
 }
-
-/// The last child of a terminating scope has ended.
-pub fn scope_terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    sub_process::terminated(context, instance);
-}

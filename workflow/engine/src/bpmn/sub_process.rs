@@ -25,7 +25,7 @@ pub fn terminate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 }
 
 /// The last child of a terminating scope has ended.
-pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.flow_scope_key >= 0 {
         return transitions::finish_termination(context, instance);
     }

@@ -7,10 +7,11 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_base::level::{Capability, UPGRADE_UNFINISHED};
+use tidemill_base::running_step;
 use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
 use tidemill_record::{
-    DeferralIntent, ErrorIntent, MessageSubscriptionIntent, RecordView, RejectionType, ValueType,
+    DeferralIntent, ErrorIntent, Intent, MessageSubscriptionIntent, RecordView, RejectionType, ValueType,
 };
 
 use super::Engine;
@@ -29,7 +30,7 @@ use crate::log::{Log, LogSavepoint, WrittenRecord};
 use crate::processor;
 use crate::state::{BytesRow, StateSavepoint};
 use crate::table::MissingRows;
-use crate::table::RowTooLarge;
+use crate::table::{RowTooLarge, hash_bytes};
 
 /// The state of everything that a command can change, from before the command.
 struct CommandSavepoint {
@@ -138,7 +139,7 @@ impl Engine {
         self.current.clear();
         self.current.extend_from_slice(log.bytes(written));
         let limit = self.preemption.begin_batch(log);
-        match self.run_command(log, effects, -1, (usize::MAX, limit)) {
+        match self.run_step(log, effects, -1, (usize::MAX, limit)) {
             CommandResult::Done => {}
             CommandResult::Preempted => unreachable!("a due command has no limit"),
             CommandResult::Overflow => return false,
@@ -221,7 +222,7 @@ impl Engine {
 
     fn run_first_command(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64) {
         let limit = self.preemption.begin_batch(log);
-        match self.run_command(log, effects, request_id, (usize::MAX, limit)) {
+        match self.run_step(log, effects, request_id, (usize::MAX, limit)) {
             CommandResult::Done => {}
             CommandResult::Preempted => unreachable!("the entry is abandoned"),
             CommandResult::Overflow => self.reject_oversized(log, effects, request_id),
@@ -236,6 +237,31 @@ impl Engine {
              records. A batch has at most {RECORDS_IN_BATCH_MAX} records, and each variable needs one"
         );
         self.reject_current(log, effects, request_id, (RejectionType::ExceededBatchRecordSize, &reason));
+    }
+
+    /// Like [`Self::run_command`], for a command that is tried again after a restart. If it or its follow-ups have ended the
+    /// process twice, it fails like one that panics.
+    pub(super) fn run_step(
+        &mut self,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+        request_id: i64,
+        limits: (usize, Option<CommandLimit>),
+    ) -> CommandResult {
+        let (record, _) = RecordView::read(&self.current).expect("the engine copies complete records");
+        let header = &record.header;
+        let fingerprint = match header.key {
+            0.. => step_fingerprint(header.value_type, header.intent, &header.key.to_le_bytes()),
+            _ if request_id < 0 => step_fingerprint(header.value_type, header.intent, record.body),
+            _ => 0,
+        };
+        running_step::replace(fingerprint);
+        if self.config.fatal_steps.contains(&fingerprint)
+            && processor::instance_of(&self.state, &record).is_some_and(|instance| instance >= 0)
+        {
+            return CommandResult::Panicked("This step has ended the broker's process twice".to_owned());
+        }
+        self.run_command(log, effects, request_id, limits)
     }
 
     /// Processes `self.current`. Its changes are rolled back if it fails, if its records end after `end_max` bytes, or
@@ -436,6 +462,11 @@ impl Engine {
             input_branches: None,
         }
     }
+}
+
+/// Identifies a command across restarts, by the bytes of its key, or by its value if it has no key.
+pub fn step_fingerprint(value_type: ValueType, intent: Intent, subject: &[u8]) -> u64 {
+    hash_bytes((value_type as u64) << 16 | u64::from(intent.0), subject)
 }
 
 fn contains(body: &[u8], pattern: &[u8]) -> bool {

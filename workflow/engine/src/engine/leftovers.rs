@@ -200,7 +200,7 @@ impl Engine {
     fn run_leftovers(&mut self, root: i64, log: &mut Log<'_, '_>, effects: &mut Effects) -> usize {
         self.preemption.abandons = Abandons::FirstCommand;
         let mut batch = Batch { root, ..self.begin_batch(log) };
-        self.buffers.has_terminations = true;
+        self.buffers.has_terminations = self.backlog.may_terminate(&self.state);
         let mut limits = (usize::MAX, self.preemption.begin_batch(log));
         let (mut count, count_max) = (0, if self.is_depth_first(root) { 1 } else { usize::MAX });
         let is_exhausted = loop {
@@ -212,7 +212,7 @@ impl Engine {
             }
             let (record_count, deferral_count) = (log.record_count, self.state.deferrals.len());
             self.take_leftover(next.position, log);
-            match self.run_command(log, effects, -1, limits) {
+            match self.run_step(log, effects, -1, limits) {
                 CommandResult::Done => {}
                 CommandResult::Panicked(message) => self.ban_instance(log, effects, -1, &message),
                 CommandResult::Overflow if count == 0 && !self.raise_oversized_step(root, log, effects) => {

@@ -70,7 +70,7 @@ impl Engine {
             "missing rows and models are taken before the next entry"
         );
         let savepoint = self.entry_savepoint(resumed, effects);
-        match catch_unwind(AssertUnwindSafe(|| process(self, out, effects))) {
+        let processed = match catch_unwind(AssertUnwindSafe(|| process(self, out, effects))) {
             Ok(processed) => processed,
             Err(cause)
                 if cause.is::<MissingRows>() || cause.is::<MissingModel>() || cause.is::<Preempted>() =>
@@ -78,7 +78,9 @@ impl Engine {
                 self.abandon(&*cause, &savepoint, out, effects)
             }
             Err(panic) => resume_unwind(panic),
-        }
+        };
+        tidemill_base::running_step::replace(0);
+        processed
     }
 
     #[inline]

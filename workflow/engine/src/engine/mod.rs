@@ -28,6 +28,7 @@ mod timer_shares;
 mod transit;
 mod wanted_rows;
 
+pub use batch::step_fingerprint;
 pub use leftovers::Pending;
 pub use memory::MemoryLimits;
 pub use query::{InstanceEvents, QueryError, QueryResult, event_of_row, instance_of_row};

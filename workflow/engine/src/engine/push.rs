@@ -17,6 +17,14 @@ impl Engine {
         self.streams.type_to_push().is_some()
     }
 
+    /// Notices that other workers or partition 1 have stayed away. Call it on the leader a few times per second.
+    pub fn watch_workers(&mut self, now_ms: i64, may_have_host_limits: bool) {
+        let deadlines = &self.state.deadlines;
+        self.streams.review_doubts(now_ms, |key, deadline| deadlines.contains(&(deadline, key)));
+        self.config.lends_host_permits =
+            !may_have_host_limits && job_limits::is_scheduler_silent(&self.state, now_ms);
+    }
+
     /// Leaves all pushes to [`Self::push_jobs`], so that the caller controls their rate.
     pub fn defer_pushes(&mut self, defers: bool) {
         self.streams.defers_pushes = defers;

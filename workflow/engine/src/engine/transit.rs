@@ -15,6 +15,9 @@ const RETRY_MS: i64 = 100;
 /// Subscriptions that take this long are delayed by a fault, so even messages without a time to live wait for them.
 const DELAY_MS_MIN: i64 = 2_000;
 
+/// The approximate size of the index entries of a message.
+const INDEX_BYTES: usize = 128;
+
 /// The subscriptions between partitions, as far as this leader knows. All times are epoch ms.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transit {
@@ -25,11 +28,18 @@ pub(super) struct Transit {
     /// Messages with a later deadline must not expire.
     expiry_until_ms: i64,
     retry_ms: i64,
+    /// While subscriptions are delayed: the first overdue message, the next one to count, and the size of those between.
+    overdue: ((i64, i64), (i64, i64), usize),
 }
 
 impl Transit {
-    pub const UNKNOWN: Self =
-        Self { checked_until_ms: i64::MIN, round_until_ms: i64::MAX, expiry_until_ms: i64::MAX, retry_ms: 0 };
+    pub const UNKNOWN: Self = Self {
+        checked_until_ms: i64::MIN,
+        round_until_ms: i64::MAX,
+        expiry_until_ms: i64::MAX,
+        retry_ms: 0,
+        overdue: ((0, 0), (0, 0), 0),
+    };
 }
 
 impl Engine {
@@ -53,6 +63,21 @@ impl Engine {
         };
         (self.transit.expiry_until_ms, self.transit.retry_ms) = (until_ms, now_ms.saturating_add(RETRY_MS));
         self.config.has_delayed_subscriptions = until_ms <= now_ms.saturating_sub(DELAY_MS_MIN);
+        let deadlines = &self.state.message_deadlines;
+        let first = deadlines.first().filter(|_| self.config.has_delayed_subscriptions);
+        let (start, next, bytes) = &mut self.transit.overdue;
+        if first != Some(*start) {
+            (*start, *next, *bytes) = (first.unwrap_or_default(), first.unwrap_or((i64::MAX, 0)), 0);
+        }
+        for (at_ms, key) in deadlines.range_from(*next).take_while(|(at_ms, _)| *at_ms <= now_ms) {
+            *bytes += INDEX_BYTES + self.state.messages.get(&key).map_or(0, <[u8]>::len);
+            *next = (at_ms, key + 1);
+        }
+    }
+
+    /// The size of the overdue messages that wait for delayed subscriptions.
+    pub fn held_message_bytes(&self) -> usize {
+        self.transit.overdue.2
     }
 
     /// The latest deadline of a message that may expire.

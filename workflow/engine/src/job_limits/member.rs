@@ -176,9 +176,10 @@ pub(super) fn recall(state: &mut State, changes: &mut Changes, limit: LimitRow) 
 
 /// Deletes an account of a limit that is no longer current. Its activations still count towards the rates.
 fn drop_account(state: &mut State, changes: &mut Changes, id: AccountId, report: Option<&mut Items>) {
-    let AccountRow { spent, host, unrated, .. } = state.permit_account(id);
-    if let Some(report) = report.filter(|_| spent > 0) {
-        report.push(PermitTable::Account, id, 0, &Report { spent, host, unrated, ..Report::default() });
+    let AccountRow { spent, host, unrated, refunded, refunded_at, .. } = state.permit_account(id);
+    if let Some(report) = report.filter(|_| spent > 0 || refunded > 0) {
+        let last = Report { spent, host, unrated, refunded, refunded_at, ..Report::default() };
+        report.push(PermitTable::Account, id, 0, &last);
     }
     changes.put(state, PermitTable::Account, id, 0, &AccountRow::default());
 }

@@ -19,6 +19,7 @@ mod compat;
 pub mod holders;
 pub mod keys;
 pub mod lenders;
+mod loans;
 mod member;
 mod scheduler;
 pub mod settings;
@@ -33,6 +34,7 @@ use tidemill_record::{
     partition_of_key,
 };
 
+pub use loans::is_scheduler_silent;
 pub use member::{decline, note_worker};
 
 use crate::applier;
@@ -178,6 +180,7 @@ pub fn next_step_ms(state: &State, config: &EngineConfig) -> Option<i64> {
         return None;
     }
     if next_unsettled(state, config).is_some()
+        || loans::is_due(state, config)
         || !state.dropped_lenders.is_empty()
         || [&state.unsent_loans, &state.unsent_credits].iter().any(|it| next_receiver(state, it, 0).is_some())
     {
@@ -257,6 +260,7 @@ fn run_step(context: &mut Context<'_, '_, '_>, _: &[u8]) -> Outcome {
         }
     }
     holders::release_overdue(context, &mut changes);
+    loans::lend(context.state, context.config, &mut changes);
     exchange(context, &mut changes, reports);
     changes.finish(context);
     failed_keys.iter().for_each(|(job_key, failure)| incidents::create_for_job(context, *job_key, failure));

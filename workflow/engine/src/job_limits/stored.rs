@@ -83,6 +83,12 @@ impl StoredPolicy {
     }
 }
 
+/// Whether one of these metadata entries is a named limit with hosts.
+pub fn has_host_limits<'a>(entries: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
+    let mut policies = entries.filter_map(|(name, content)| StoredPolicy::parse(name, content));
+    policies.any(|policy| policy.settings().contains_key(settings::HOSTS))
+}
+
 /// The policies of one topic, or of all topics.
 pub fn stored(state: &State, first_partition: Option<i32>) -> Vec<StoredPolicy> {
     let prefix = first_partition

@@ -136,7 +136,7 @@ fn check_activation(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> R
 fn outer_termination_error(context: &Context<'_, '_, '_>, flow_scope_key: i64) -> Option<String> {
     // A termination that outlasts its batch has leftover commands.
     if !context.buffers.has_terminations
-        && context.state.pending.is_empty()
+        && (context.state.pending.is_empty() || !context.backlog.may_terminate(context.state))
         && context.state.interrupted_instances.is_empty()
     {
         return None;

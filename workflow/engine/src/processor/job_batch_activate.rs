@@ -41,6 +41,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if let Some(policy) = is_empty.then(|| context.state.job_gate(value.job_type)).flatten() {
         job_limits::note_worker(context, &policy);
     }
+    if !is_empty && value.process_ids.is_empty() {
+        context.streams.note_poll(value.job_type, context.keys.now_ms());
+    }
     let written = (!is_empty).then(|| {
         let key = context.next_key();
         context.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &activated)

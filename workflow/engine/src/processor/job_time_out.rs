@@ -30,6 +30,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let is_counted = !context.state.is_suspended(row.job.process_instance_key);
     let count_max = retries::policy_of(context, key).timeout_count_max.filter(|_| is_counted);
     let job = context.state.job(key).expect("the guard checked that the job exists").job;
+    if is_counted {
+        context.streams.note_timeout(key, (job.job_type, job.deadline), context.keys.now_ms());
+    }
     let timeout_count = job.timeout_count.saturating_add(count_max.is_some().into());
     let written =
         context.log.event(key, ValueType::Job, JobIntent::TimedOut, &JobValue { timeout_count, ..job });

@@ -1,6 +1,7 @@
 //! PROCESS_INSTANCE_BATCH: terminates the children of a scope, activates the instances of a multi-instance body, or triggers or
 //! deletes compensation subscriptions, a limited number at a time. A continuation has the key of the element instance.
 
+use tidemill_model::ElementType;
 use tidemill_record::value::ProcessInstanceBatchValue;
 use tidemill_record::{ProcessInstanceBatchIntent, RejectionType, ValueType};
 
@@ -8,13 +9,27 @@ use super::decode;
 use crate::behavior::compensation_walk::Walk;
 use crate::behavior::{events, multi_instance, transitions};
 use crate::context::{Context, Outcome};
-use crate::instance::{Instance, with_instance};
+use crate::instance::{Instance, with_instance, with_row};
 use crate::state::ElementState;
 
-/// Processes TERMINATE.
+/// Processes TERMINATE. For a call activity, it means that the called instance has ended.
 pub fn terminate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceBatchValue<'_> = decode(context, body)?;
     let scope_key = value.batch_element_instance_key;
+    let mut is_caller = false;
+    if let Some(row) =
+        context.state.element(scope_key).filter(|row| row.element_state() == ElementState::Terminating)
+    {
+        with_row(context, scope_key, &row, |context, scope| {
+            is_caller = scope.element.element_type == ElementType::CallActivity;
+            if is_caller {
+                transitions::finish_termination(context, scope);
+            }
+        });
+    }
+    if is_caller {
+        return Ok(());
+    }
     let mut from = value.index.max(0);
     for _ in 0..context.config.work.terminations_per_command {
         let Some(child) = context.state.child_from(scope_key, from) else { return Ok(()) };

@@ -24,7 +24,7 @@ fn read_u64(bytes: &[u8]) -> u64 {
 
 /// The hash of `bytes`, continued from `seed`.
 #[inline(always)]
-pub(super) fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
+pub(crate) fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut state = seed ^ SECRET[0];
     let (blocks, rest) = bytes.as_chunks::<16>();
     for block in blocks {

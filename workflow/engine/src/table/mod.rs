@@ -56,6 +56,7 @@ pub use cold::{
 };
 pub use compat::format_2_hash;
 pub use digest::{BUCKET_COUNT, DIGEST_VERSION, Digest};
+pub(crate) use hash::hash_bytes;
 pub use hash::{text_hash, text_hash_wide};
 pub use hash_table::{ROW_BYTES_MAX, RowTooLarge, Table};
 pub use key::{KEY_BYTES_MAX, Key};

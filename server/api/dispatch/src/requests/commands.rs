@@ -126,6 +126,10 @@ impl PendingRequests {
         self.config.topics.level()
     }
 
+    pub(crate) fn may_have_host_limits(&self) -> bool {
+        self.config.topics.may_have_host_limits()
+    }
+
     /// Resets the scratch buffers for a topic.
     fn clear_scratch(&mut self, topic: usize) {
         self.scratch.clear();

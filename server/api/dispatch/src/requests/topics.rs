@@ -201,6 +201,11 @@ impl PendingRequests {
         self.topics.topic_directory.limits()
     }
 
+    /// See [`TopicDirectory::capacity`].
+    pub(crate) fn capacity(&self) -> Option<&tidemill_cluster::Capacity> {
+        self.topics.topic_directory.capacity()
+    }
+
     /// Whether a key belongs to a deleted topic.
     pub(crate) fn is_key_deleted(&self, key: i64) -> bool {
         self.topics.topic_directory.is_key_deleted(key)

@@ -129,7 +129,7 @@ async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult<Js
     }
     let name = params.text("name").ok_or_else(|| HttpResponse::error(400, "'name' is missing"))?;
     let (is_dry_run, is_forced, topic) =
-        (params.flag("dry_run")?, params.flag("force")?, topics::named(&principal, name)?);
+        (params.flag("dry_run")?, params.flag("force")?, topics::committed(&principal, name)?);
     let refuse = |reason: &str| {
         Err(HttpResponse::error(409, format_args!("cannot delete the topic '{name}': {reason}")))
     };

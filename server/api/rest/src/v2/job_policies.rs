@@ -256,6 +256,9 @@ async fn announce(Context(context): Context, Body(limits): Body<ConnectorLimits>
                 problem
             })
         }
+        Err(problem) if matches!(problem.status, 503 | 504) && !topics::may_have_host_limits() => {
+            Err(Problem::new(409, "INVALID_STATE", "Partition 1 is unavailable"))
+        }
         result => result.map(|_| Done),
     }
 }

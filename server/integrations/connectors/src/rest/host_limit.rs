@@ -30,23 +30,39 @@ pub(super) enum Verdict {
     Unknown,
 }
 
-/// The last announcement in one topic, with its time on the monotonic clock.
+/// The last announcement in one topic, with its time on the monotonic clock. While another is in progress, the time is `u64::MAX`.
 #[derive(Default)]
 pub(super) struct Announcement(tokio::sync::Mutex<Option<(Verdict, u64)>>);
 
 impl Announcement {
     /// Announces the limit for the first job, and again while jobs show that the broker lacks it.
-    pub(super) async fn ensure(&self, context: &Context, topic: &str, has_host_key: bool) -> Verdict {
+    pub(super) async fn ensure(
+        self: &Arc<Self>,
+        context: &Arc<Context>,
+        topic: &str,
+        has_host_key: bool,
+    ) -> Verdict {
         let mut last = self.0.lock().await;
-        let age = |at_ns| Duration::from_nanos(context.clock.monotonic_ns().saturating_sub(at_ns));
-        match *last {
+        let now_ns = context.clock.monotonic_ns();
+        let age = |at_ns| Duration::from_nanos(now_ns.saturating_sub(at_ns));
+        let previous = match *last {
             Some((Verdict::Accepted, at)) if has_host_key || age(at) < ACCEPTED_REUSE => {
                 return Verdict::Accepted;
             }
             Some((Verdict::Refused, at)) if age(at) < REFUSED_REUSE => return Verdict::Refused,
             Some((Verdict::Unknown, at)) if age(at) < ACCEPTED_REUSE => return Verdict::Unknown,
-            _ => {}
-        }
+            other => other.map(|(verdict, _)| verdict),
+        };
+        // An attempt can take as long as a request's timeout, so jobs wait for it only if they cannot run otherwise.
+        let interim = previous.filter(|it| *it == Verdict::Refused).unwrap_or(Verdict::Unknown);
+        *last = Some((interim, u64::MAX));
+        drop(last);
+        let (own, context, topic) = (self.clone(), context.clone(), topic.to_owned());
+        let attempt = tokio::spawn(async move { own.announce(&context, &topic, interim).await });
+        if has_host_key || interim == Verdict::Refused { interim } else { attempt.await.unwrap_or(interim) }
+    }
+
+    async fn announce(&self, context: &Context, topic: &str, previous: Verdict) -> Verdict {
         let body = json!({"hostConcurrency": context.config.host_concurrency});
         let verdict = match context
             .broker
@@ -56,7 +72,7 @@ impl Announcement {
             Ok(_) => Verdict::Accepted,
             Err(error) if error.is_transient() => Verdict::Unknown,
             Err(error) => {
-                if last.is_none_or(|(verdict, _)| verdict != Verdict::Refused) {
+                if previous != Verdict::Refused {
                     tracing::warn!(
                         topic,
                         "the REST connector cannot set its limit per host, so it counts only its own calls: {error}"
@@ -65,7 +81,7 @@ impl Announcement {
                 Verdict::Refused
             }
         };
-        *last = Some((verdict, context.clock.monotonic_ns()));
+        *self.0.lock().await = Some((verdict, context.clock.monotonic_ns()));
         verdict
     }
 }

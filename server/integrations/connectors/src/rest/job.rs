@@ -47,7 +47,7 @@ pub(super) struct Job {
     #[serde(default)]
     deadline: i64,
     /// The host under whose limits the broker has activated it; `None` if the broker has no limit per host.
-    host_key: Option<String>,
+    pub(super) host_key: Option<String>,
     custom_headers: HashMap<String, Value>,
     /// Parsed separately, so that one job with unreadable variables does not affect its batch.
     variables: Box<RawValue>,
@@ -116,7 +116,8 @@ enum Stop {
     Failed(Failure),
     /// The call was not started, so the job goes back to the broker, with its real host if that is known.
     Returned(Option<i64>),
-    /// There is no room for the call, and the broker has no limit that could hold the job. It comes back after a short timeout.
+    /// There is no room for the call, and the broker has no limit that could hold the job. It is returned after a pause, in which
+    /// the jobs behind it get their turn.
     Deferred,
     /// The job no longer exists, and its call is aborted.
     Canceled,
@@ -162,7 +163,9 @@ pub(super) async fn run(
         }
         Err(Stop::Deferred) => {
             metrics.deferred.increment();
-            return set_timeout(&worker, &job, 3 * ROOM_WAIT_MAX).await;
+            drop(permit);
+            let _ = timeout(2 * ROOM_WAIT_MAX, context.stopped()).await;
+            return give_back(&worker, &job, None).await;
         }
         Err(Stop::Canceled) => {
             metrics.abandoned.increment();
@@ -294,7 +297,7 @@ async fn canceled(worker: &Worker, job: &Job) {
 }
 
 /// Frees the permits of a job that is not running. If this fails, its timeout does.
-async fn give_back(worker: &Worker, job: &Job, host: Option<i64>) {
+pub(super) async fn give_back(worker: &Worker, job: &Job, host: Option<i64>) {
     let body = json!({"deadline": job.deadline, "hostKey": host.map(|key| key.to_string())});
     if let Err(error) =
         request::<Value>(worker, Method::POST, &format!("/v2/jobs/{}/return", job.job_key), Some(&body)).await

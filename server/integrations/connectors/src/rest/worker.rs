@@ -206,16 +206,25 @@ fn poll_count(topic: &Topic) -> usize {
 /// An activation waits for a commit of one partition at a time, so several of them run concurrently.
 async fn serve_topic(worker: Arc<Worker>, topic: Arc<Topic>) {
     let announcement = Arc::<Announcement>::default();
+    keep_polling(worker.clone(), topic.clone(), announcement.clone(), Until::FirstJob).await;
     let polls: JoinSet<()> = (0..poll_count(&topic))
-        .map(|_| keep_polling(worker.clone(), topic.clone(), announcement.clone()))
+        .map(|_| keep_polling(worker.clone(), topic.clone(), announcement.clone(), Until::Stop))
         .collect();
     polls.join_all().await;
 }
 
-async fn keep_polling(worker: Arc<Worker>, topic: Arc<Topic>, announcement: Arc<Announcement>) {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Until {
+    /// The first job causes the announcement, which replaces the limit that the job was activated under. Only a job that is
+    /// returned before that gets its share of a rate back, so no other is activated meanwhile.
+    FirstJob,
+    Stop,
+}
+
+async fn keep_polling(worker: Arc<Worker>, topic: Arc<Topic>, announcement: Arc<Announcement>, until: Until) {
     let (action, mut errors) = (format!("activate jobs in the topic '{}'", topic.name), ErrorLog::default());
-    loop {
-        let Err(error) = activate(&worker, &topic, &announcement, || errors.succeeded(&action)).await;
+    while let Err(error) = activate(&worker, &topic, &announcement, until, || errors.succeeded(&action)).await
+    {
         errors.failed(&action, &error);
         sleep(ERROR_PAUSE).await;
     }
@@ -226,8 +235,9 @@ async fn activate(
     worker: &Arc<Worker>,
     topic: &Arc<Topic>,
     announcement: &Arc<Announcement>,
+    until: Until,
     mut on_success: impl FnMut(),
-) -> Result<std::convert::Infallible, BrokerError> {
+) -> Result<(), BrokerError> {
     #[derive(Deserialize)]
     struct Activated {
         jobs: Vec<Job>,
@@ -242,7 +252,11 @@ async fn activate(
     loop {
         // A waiting activation reserves no permits, or idle topics would hold all of them.
         drop(worker.capacity.acquire().await);
-        let share = worker.capacity.available_permits() / poll_count(topic);
+        let share = if until == Until::FirstJob {
+            1
+        } else {
+            worker.capacity.available_permits() / poll_count(topic)
+        };
         let request = json!({
             "type": REST_JOB_TYPE,
             "worker": CONNECTOR_WORKER,
@@ -258,8 +272,14 @@ async fn activate(
         if cluster_id.is_empty() && !jobs.is_empty() {
             cluster_id = read_cluster_id().await?;
         }
+        let is_last = until == Until::FirstJob && !jobs.is_empty();
         for mut job in jobs {
             (job.topic, job.cluster_id) = (topic.clone(), cluster_id.clone());
+            if is_last && job.host_key.is_none() {
+                job::give_back(worker, &job, None).await;
+                announcement.ensure(&worker.context, &topic.name, false).await;
+                continue;
+            }
             job.announcement = announcement.clone();
             let (permit, guard) =
                 (worker.capacity.clone().try_acquire_owned().ok(), worker.jobs.clone().try_read_owned());
@@ -268,6 +288,9 @@ async fn activate(
                 run.await;
                 drop(guard);
             });
+        }
+        if is_last {
+            return Ok(());
         }
     }
 }

@@ -37,7 +37,8 @@ fn a_suspect_tail_persists_until_it_is_cleared() {
         found => panic!("{found:?}"),
     };
     let (mut file, _) = open(&disk);
-    file.store_suspect_tail(&*disk.files(), suspect_tail).unwrap();
+    file.replace(&*disk.files(), StoredState { suspect_tail: Some(suspect_tail), ..StoredState::default() })
+        .unwrap();
     assert_eq!(stored_tail(), Some(suspect_tail));
     write(&mut file, &mut disk.io(8), 1, 5, 2);
     assert_eq!(stored_tail(), Some(suspect_tail), "a vote preserves the suspect tail");

@@ -1,0 +1,196 @@
+"""Brokers whose files are lost or changed, whose disks were replaced, or whose partition 1 is unavailable.
+
+Usage: python -m tests.cluster.lost_files [WORD...]
+"""
+
+import http.server
+import os
+import shutil
+import sys
+import threading
+import time
+
+from tests.analysis.models import END, START, bpmn, task
+from tests.broker.rest_connector import connectors, model
+from tests.harness import (
+    OUTAGE,
+    RESOURCE_EXHAUSTED,
+    TIMEOUT_SECONDS,
+    Broker,
+    Cluster,
+    Refused,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    retry,
+    same,
+    tidemill,
+)
+
+suite = Suite("lost_files")
+WAITING = {"p.bpmn": bpmn(START, task("a"), END, flows="start a end")}
+DATA_DIRECTORY, DAMAGE, PAGE = 11, 21, 4096
+
+
+def newest_segment(broker):
+    """The last file of the journal that has entries, and the length of its content."""
+    paths = sorted((broker.data_dir / "partitions/1/journal").glob("*.segment"))
+    return [(path, used) for path in paths if (used := len(path.read_bytes().rstrip(b"\0")))][-1]
+
+
+def zero_end(path, used):
+    with open(path, "r+b") as file:
+        file.seek(used // PAGE // 2 * PAGE)
+        file.write(bytes(used // 2 + 2 * PAGE))
+
+
+DAMAGES = {"is missing": lambda path, _: path.unlink(), "is truncated": lambda path, used: os.truncate(path, used // 2), "were committed": zero_end}
+
+
+@suite.check("a single broker refuses a short log until its files return or a recovery is forced")
+def sole_replica():
+    for evidence, damage in DAMAGES.items():
+        with Broker(partitions=1, standalone=True) as broker:
+            broker.deploy(WAITING)
+            early = broker.create("p")
+            broker.stop()
+            broker.start()
+            late = [broker.create("p") for _ in range(20)]
+            # Only zeros need the commit index, which a stop stores.
+            broker.stop() if damage is zero_end else broker.kill()
+            path, used = newest_segment(broker)
+            content = path.read_bytes()
+            damage(path, used)
+            for _ in range(2):
+                same(broker.fails_to_start(evidence, "restore a backup", "tidemill cluster force"), DAMAGE)
+            shutil.copytree(broker.data_dir, broker.directory / "short")
+            path.write_bytes(content)
+            broker.start()
+            same([key for key in late if not broker.is_active(key)], [])
+            broker.stop()
+
+            shutil.rmtree(broker.data_dir)
+            shutil.move(broker.directory / "short", broker.data_dir)
+            contains(tidemill("cluster", "force", "--data-dir", broker.data_dir).stdout, "Nothing has been changed", "--yes")
+            tidemill("cluster", "force", "--data-dir", broker.data_dir, "--yes")
+            broker.start()
+            expect(int(retry(OUTAGE, broker.create, "p")) > int(late[-1]), "a key was reused")
+            expect(broker.is_active(early) and not broker.is_active(late[-1]), "the intact part of the log remains")
+            broker.stop()
+            broker.start()
+
+
+@suite.check("a changed identity is refused, unless its checksum was removed")
+def identity():
+    with Broker(partitions=3, standalone=True) as broker:
+        broker.stop()
+        path = broker.data_dir / "tidemill.toml"
+        text = path.read_text()
+        path.write_text(text.replace("partitions = 3", "partitions = 2"))
+        same(broker.fails_to_start("tidemill.toml", "checksum"), DATA_DIRECTORY)
+        path.write_text(text.partition("\n")[2])
+        broker.start()
+        contains(path.read_text().partition("\n")[0], "checksum")
+
+
+@suite.check("a broker that was replaced while it was paused stops when it resumes")
+def replaced_while_paused():
+    with Cluster(partitions=1) as cluster:
+        first, _, paused = cluster.brokers
+        cluster.wait_until_healthy()
+        eventually("the epoch", lambda: "[epochs.peers.2]" in (first.data_dir / "tidemill.toml").read_text())
+        with Cluster(partitions=1, start=False) as other:
+            replacement = other.brokers[2]
+            replacement.membership["--contact-points"] = paused.membership["--contact-points"]
+            paused.pause()
+            replacement.start()
+            eventually("the replacement's vote", lambda: first.run("status", check=False).returncode == 0)
+            paused.resume()
+            same(paused.process.wait(TIMEOUT_SECONDS), DATA_DIRECTORY)
+            contains(paused.log(), "has replaced this one")
+            replacement.stop()
+            replacement.start()
+            first.run("status", "--wait", TIMEOUT_SECONDS)
+
+
+class Service(http.server.ThreadingHTTPServer):
+    """Counts its calls, and the most that were open at once."""
+
+    def __init__(self):
+        service, self.lock, self.count, self.open, self.peak = self, threading.Lock(), 0, 0, 0
+
+        class Call(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                with service.lock:
+                    service.open += 1
+                    service.peak = max(service.peak, service.open)
+                time.sleep(0.1)
+                with service.lock:
+                    service.open, service.count = service.open - 1, service.count + 1
+                self.send_response(204)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        super().__init__(("127.0.0.1", 0), Call)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
+@suite.check("the connector's limit per host holds before, during and after an outage of partition 1")
+def connector_without_partition_1():
+    service = Service()
+    with Cluster(partitions=1, replicas=1, flags=connectors("loopback", "--connector-host-concurrency", 2)) as cluster:
+        first, second, _ = cluster.brokers
+        second.run("topic", "create", "shop", "--replication-factor", 3)
+        inputs = {"method": "GET", "url": f"http://127.0.0.1:{service.server_port}/", "authentication.type": "noAuth"}
+        retry(OUTAGE, second.deploy, {"p.bpmn": model("p", inputs)}, topic="shop")
+
+        def call(count):
+            service.peak, expected = 0, service.count + count
+            for _ in range(count):
+                retry(OUTAGE, second.create, "p", topic="shop")
+            eventually("the calls", lambda: service.count >= expected)
+            same(service.peak, 2)
+
+        call(12)
+        first.stop()
+        call(12)
+        first.start()
+        cluster.wait_until_healthy()
+        call(12)
+
+
+@suite.check("expired messages that wait for a lost partition have a quota, and leave when it returns")
+def held_messages():
+    with Cluster(2, partitions=1, replicas=1, flags=["--memory", "160M"]) as cluster:
+        healthy, lost = cluster.brokers
+        healthy.run("topic", "create", "events", "--partitions", 2, "--replication-factor", 1)
+        healthy.deploy(WAITING)
+
+        def publish(key):
+            body = {"name": "reading", "correlationKey": key, "variables": {"text": "x" * 500_000}}
+            return int(healthy.post("messages/publication", body, topic="events")["messageKey"]) >> 51
+
+        keys = {retry(OUTAGE, publish, f"k{number}"): f"k{number}" for number in range(8)}
+        key = next(key for partition, key in keys.items() if cluster.leader(partition) is healthy)
+        lost.stop()
+
+        def is_refused():
+            try:
+                publish(key)
+            except Refused as refused:
+                expect(refused.code in RESOURCE_EXHAUSTED, refused)
+                contains(refused.message, "expired messages")
+                return True
+            return False
+
+        eventually("a refusal", is_refused)
+        healthy.create("p")
+        lost.start()
+        eventually("the end of the refusals", lambda: not is_refused())
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main(only=sys.argv[1:]))
