@@ -24,5 +24,5 @@ fn every_test_of_the_table_exists() {
             rows.push(row.to_owned());
         }
     }
-    assert_eq!(rows, ["1", "2", "3", "4", "5", "6", "7", "8", "15", "30", "31"]);
+    assert_eq!(rows, ["1", "2", "3", "4", "5", "6", "7", "8", "9", "15", "30", "31"]);
 }

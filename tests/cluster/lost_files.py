@@ -81,7 +81,32 @@ def sole_replica():
             broker.start()
 
 
-@suite.check("a changed identity is refused, unless its checksum was removed")
+@suite.check("a forced recovery continues from a snapshot that is newer than the remaining log")
+def snapshot_after_the_log():
+    with Broker(partitions=1, standalone=True, flags=["--snapshot-log-bytes", "1M"]) as broker:
+        broker.deploy(WAITING)
+        broker.stop()
+        broker.start()
+        first = broker.create("p")
+
+        def has_snapshot():
+            broker.create("p", {"text": os.urandom(50_000).hex()})
+            return list((broker.data_dir / "partitions/1/snapshots").glob("*.snapshot"))
+
+        eventually("a snapshot", has_snapshot)
+        broker.kill()
+        for path in sorted((broker.data_dir / "partitions/1/journal").glob("*.segment"))[1:]:
+            path.unlink()
+        same(broker.fails_to_start("restore a backup", "tidemill cluster force"), DAMAGE)
+        tidemill("cluster", "force", "--data-dir", broker.data_dir, "--yes")
+        for _ in range(2):
+            broker.start()
+            retry(OUTAGE, broker.create, "p")
+            expect(broker.is_active(first), "the snapshot has the instance")
+            broker.stop()
+
+
+@suite.check("a changed or missing identity is refused, unless its checksum was removed")
 def identity():
     with Broker(partitions=3, standalone=True) as broker:
         broker.stop()
@@ -89,6 +114,8 @@ def identity():
         text = path.read_text()
         path.write_text(text.replace("partitions = 3", "partitions = 2"))
         same(broker.fails_to_start("tidemill.toml", "checksum"), DATA_DIRECTORY)
+        path.unlink()
+        same([broker.fails_to_start("tidemill.toml is missing") for _ in range(2)], [DATA_DIRECTORY] * 2)
         path.write_text(text.partition("\n")[2])
         broker.start()
         contains(path.read_text().partition("\n")[0], "checksum")

@@ -113,7 +113,7 @@ def lost_files():
             same(broker.process.wait(TIMEOUT_SECONDS), DAMAGE)
             contains(broker.log(), "was deleted or replaced")
             if fault is delete_journal:
-                same([broker.fails_to_start("were committed", "restore a backup") for _ in range(2)], [DAMAGE] * 2)
+                same([broker.fails_to_start("has lost entries", "restore a backup") for _ in range(2)], [DAMAGE] * 2)
 
 
 @suite.check("compaction is no loss, and deleted snapshots are reported and written again")

@@ -330,7 +330,10 @@ def compatibility() -> Iterator[Step]:
     # The interfaces of the latest release include those of the earlier ones.
     *_, commit = RELEASES.values()
     yield shared("compat/cli", "compat/cli.py", SHARED / "compat" / f"{commit}.cli")
-    yield shared("compat/http", "compat/http_surface.py", SHARED / "compat" / f"{commit}.http")
+    # The changelog names the metrics that have another type now.
+    surface = shared("compat/http", "compat/http_surface.py", SHARED / "compat" / f"{commit}.http")
+    without_changed = 'grep -vxFf tests/released/changed-metrics.txt "$3" | "$0" "$1" "$2" /dev/stdin'
+    yield replace(surface, command=["sh", "-c", without_changed, *surface.command])
     # One case compares times, which is meaningful only for an optimised binary.
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))

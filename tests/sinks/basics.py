@@ -240,8 +240,8 @@ def webhook():
         settings = receiver.settings() | {"url": {"file": f"{directory}/url"}, "authorization": {"file": f"{directory}/token"}}
         add(broker, "untrusted", settings)
         # Two concatenated files, each with a byte-order mark.
-        authority.write_text(f"\ufeff# The authority\n\ufeff{authority.read_text()}")
-        add(broker, "hook", settings | {"ca-file": str(authority)})
+        (directory / "all.pem").write_text(f"\ufeff# The authority\n\ufeff{(directory / authority).read_text()}")
+        add(broker, "hook", settings | {"ca-file": f"{directory}/all.pem"})
         expect("certificate" in broker.request("POST", "/sinks/untrusted/test").text, "the certificate is verified")
         wait_until_exported(broker, "hook", 1)
         expect(receiver.requests[0]["authorization"] == "Bearer hunter2", receiver.requests)

@@ -21,7 +21,8 @@ use tidemill_partition::{BrokerSurvey, Verdict, judge};
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Comma-separated node IDs of the brokers that are permanently lost. Omit it if a partition's only replica has lost log files
+    /// Comma-separated node IDs of the brokers that are permanently lost. Omit it if a partition's only
+    /// replica has lost log files
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     lost: Vec<u32>,
     /// Data directory of a surviving broker. The broker must be stopped

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tidemill_core::InvalidValue;
 use tidemill_core::ids::BrokerId;
 
 use crate::{Catalog, ReplicaPlacement, Topic};
@@ -39,7 +40,7 @@ impl Resources {
     ///
     /// # Errors
     /// The exceeded limit and the remedy.
-    pub fn check(self, broker: BrokerId, replica_count: u64) -> Result<(), String> {
+    pub fn check(self, broker: BrokerId, replica_count: u64) -> Result<(), InvalidValue> {
         let Self { files, memory_mib } = self;
         let (files_needed, mib_needed) = (replica_count * REPLICA_FILES, replica_count * REPLICA_MEMORY_MIB);
         let (limit, count_max, remedy) = if files < files_needed {
@@ -51,10 +52,10 @@ impl Resources {
         } else {
             return Ok(());
         };
-        Err(format!(
+        Err(InvalidValue(format!(
             "broker {broker} would hold {replica_count} partitions, but its {limit} allows {count_max}; use fewer \
              partitions, or raise its {remedy}"
-        ))
+        )))
     }
 }
 
@@ -81,7 +82,7 @@ impl Capacity {
     ///
     /// # Errors
     /// As for [`Self::check_change`].
-    pub fn check_topic(&self, topic: &Topic) -> Result<(), String> {
+    pub fn check_topic(&self, topic: &Topic) -> Result<(), InvalidValue> {
         let placement = self.catalog.placement();
         let added = Topic { first_partition: self.catalog.next_partition(), ..topic.clone() };
         self.check_change(&placement, &placement, Some(&added))
@@ -96,7 +97,7 @@ impl Capacity {
         before: &ReplicaPlacement,
         after: &ReplicaPlacement,
         added: Option<&Topic>,
-    ) -> Result<(), String> {
+    ) -> Result<(), InvalidValue> {
         let topics = self.catalog.topics();
         let replica_counts = |placement: &ReplicaPlacement, added: Option<&Topic>| {
             let mut counts = BTreeMap::<BrokerId, u64>::new();
@@ -141,7 +142,7 @@ mod tests {
 
     fn check(view: &ClusterView, partition_count: u32, replication_factor: u32) -> Result<(), String> {
         let topic = Topic { partition_count, replication_factor, ..Topic::default() };
-        view.topic_directory().capacity().unwrap().check_topic(&topic)
+        view.topic_directory().capacity().unwrap().check_topic(&topic).map_err(|error| error.0)
     }
 
     #[test]
@@ -161,7 +162,11 @@ mod tests {
         let view = view(Distribution::new(1, 30, 1).unwrap(), Resources { files: 1 << 20, memory_mib: 128 });
         let placement = view.catalog().placement();
         assert_eq!(
-            view.topic_directory().capacity().unwrap().check_change(&placement, &placement, None),
+            view.topic_directory()
+                .capacity()
+                .unwrap()
+                .check_change(&placement, &placement, None)
+                .map_err(|error| error.0),
             Ok(())
         );
         assert!(check(&view, 1, 1).unwrap_err().contains("--memory to at least 155M"));

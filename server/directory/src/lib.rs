@@ -94,6 +94,11 @@ pub enum DataDirectoryError {
         /// A description of the problem.
         message: String,
     },
+    /// `tidemill.toml` is missing, but partitions exist.
+    #[error(
+        "{0} is missing, although its directory has partitions; bring back the file, or restore a backup"
+    )]
+    LostIdentity(PathBuf),
     /// A restore was interrupted.
     #[error("a backup was not fully restored to {0}; run `tidemill backup restore` again")]
     IncompleteRestore(PathBuf),
@@ -367,6 +372,11 @@ impl DataDirectory {
             Ok(text) => Self::parse(&identity_file, &text)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let identity = Identity::new(wanted, fallback, random)?;
+                // Only other brokers could tell it the cluster that its logs belong to.
+                let mut partitions = fs::read_dir(path.join("partitions")).into_iter().flatten().flatten();
+                if !identity.is_candidate() && partitions.any(|it| it.path().join("vote").exists()) {
+                    return Err(DataDirectoryError::LostIdentity(identity_file));
+                }
                 Self::write(path, &identity)?;
                 identity
             }

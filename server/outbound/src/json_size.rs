@@ -1,5 +1,6 @@
 //! Counts the values of a JSON text without parsing it. Parsed, a small object takes a hundred times the size of its text.
 
+use tidemill_core::InvalidValue;
 use tidemill_core::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES};
 
 /// The objects and arrays that a text may have.
@@ -57,12 +58,12 @@ impl JsonSize {
     ///
     /// # Errors
     /// The exceeded limit, such as `more than 200000 JSON values`.
-    pub fn check(self) -> Result<(), String> {
+    pub fn check(self) -> Result<(), InvalidValue> {
         if self.container_count > CONTAINER_COUNT_MAX {
-            return Err(format!("more than {CONTAINER_COUNT_MAX} JSON objects and arrays"));
+            return Err(InvalidValue(format!("more than {CONTAINER_COUNT_MAX} JSON objects and arrays")));
         }
         if self.value_count > VALUE_COUNT_MAX {
-            return Err(format!("more than {VALUE_COUNT_MAX} JSON values"));
+            return Err(InvalidValue(format!("more than {VALUE_COUNT_MAX} JSON values")));
         }
         Ok(())
     }

@@ -202,6 +202,8 @@ pub const SIGNALLED_PER_COMMAND_MAX: usize = 500;
 pub const CONDITIONS_PER_COMMAND_MAX: usize = 200;
 /// The maximal number of process instances that one evaluation of conditional start events starts.
 pub const STARTED_BY_EVALUATION_MAX: usize = 1_000;
+/// The maximal number of calling process instances that one command ends. A further command continues.
+pub const CALLERS_ENDED_PER_COMMAND: usize = 8;
 /// The maximal number of children that a PROCESS_INSTANCE_BATCH TERMINATE command terminates. A further command
 /// continues with the rest.
 pub const CHILDREN_IN_TERMINATE_BATCH: usize = 1_000;

@@ -2,8 +2,8 @@
 //! ACTIVATED events contain the result. Replay does not need them.
 //!
 //! Credit shows only that a client's library reads the stream. A stream is therefore *doubted* from the timeout of one of its
-//! jobs until it finishes another. While other workers take jobs of the type, it gets only one job at a time, and none that a
-//! worker has had before. Without other workers, it gets all jobs again after a short pause.
+//! jobs until it finishes another. While it has *rivals*, which are polls and other streams that take jobs of the type, it gets
+//! only one new job as a test. Without rivals, it gets all jobs.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,18 @@ use hashbrown::HashMap;
 use tidemill_record::ListBuffer;
 use tidemill_record::frame::StreamOpenFrame;
 use tidemill_record::pattern::matches;
-use tidemill_record::value::JobValue;
+use tidemill_record::value::{JobBatchValue, JobValue};
 
 use crate::limits::STREAMS_MAX;
 
-/// How long polling workers have to take a job that has timed out on a stream, ms.
+/// How long another stream counts as a rival before it has taken a job, ms.
 const OFFER_MS: i64 = 500;
-/// How long a worker counts as present after it has taken a job, ms.
-const PRESENCE_MS: i64 = 30_000;
+/// How long a worker counts as a rival after it has polled or taken a job, ms.
+const PRESENCE_MS: i64 = 60_000;
+/// After a failed test, the next one waits for this many timeouts of the stream.
+const REST_TIMEOUTS: i64 = 4;
+/// How long a test is postponed if its job would keep others from running, ms.
+const POSTPONEMENT_MS: i64 = 1_000;
 /// The number of remembered jobs up to which those that have ended are not looked for.
 const HOLDER_COUNT_MIN: usize = 1024;
 
@@ -29,6 +33,8 @@ enum Trust {
     Doubted,
     /// It is doubted, and has the job with this key to prove itself.
     Tested(i64),
+    /// It is doubted, and gets no test before this time.
+    Resting(i64),
 }
 
 /// An open job stream.
@@ -55,7 +61,7 @@ pub struct JobStream {
 
 impl JobStream {
     fn has_room(&self, has_rivals: bool) -> bool {
-        self.credit > 0 && !(has_rivals && matches!(self.trust, Trust::Tested(_)))
+        self.credit > 0 && !(has_rivals && matches!(self.trust, Trust::Tested(_) | Trust::Resting(_)))
     }
 
     fn may_have(&self, process_id: &str) -> bool {
@@ -86,11 +92,22 @@ impl StreamsOfType {
         self.streams.iter().any(|stream| stream.has_room(self.rivals_until_ms.is_some()))
     }
 
-    /// A worker that may have any job has taken one.
-    fn note_rival(&mut self, now_ms: i64) {
-        if self.streams.iter().any(|stream| stream.trust != Trust::Trusted) {
-            self.rivals_until_ms = Some(now_ms.saturating_add(PRESENCE_MS));
-        }
+    fn note_rival(&mut self, until_ms: i64) {
+        self.rivals_until_ms = self.rivals_until_ms.max(Some(until_ms));
+    }
+
+    /// Forgets rivals that have stayed away. Returns whether there were any.
+    fn forget_rivals(&mut self, now_ms: i64) -> bool {
+        // The clock may have been set back.
+        self.rivals_until_ms
+            .take_if(|until_ms| !(1..=PRESENCE_MS).contains(&until_ms.saturating_sub(now_ms)))
+            .is_some()
+    }
+
+    /// Whether a worker may have every job that the doubted streams may have.
+    fn can_replace(&self, is_restricted: bool, with_lease: bool) -> bool {
+        !is_restricted
+            && (with_lease || self.streams.iter().all(|it| it.trust == Trust::Trusted || !it.with_lease))
     }
 
     /// Jobs that were passed over may go to a stream that has credit now.
@@ -139,6 +156,7 @@ impl JobStreams {
         if self.types.len() >= STREAMS_MAX {
             return false;
         }
+        self.holders.reserve((2 * HOLDER_COUNT_MIN).saturating_sub(self.holders.len()));
         self.types.insert(frame.stream_id, frame.job_type.to_owned());
         let mut fetch_variables = ListBuffer::default();
         frame.fetch_variables.iter().for_each(|name| fetch_variables.push(&name));
@@ -198,10 +216,22 @@ impl JobStreams {
     }
 
     /// Selects the next stream with credit for a job of this type and process in round-robin order, and uses one credit.
-    /// Local streams come first. A job that was leased before goes only to a stream with leases.
-    pub(crate) fn select(&mut self, job_key: i64, job: &JobValue<'_>, now_ms: i64) -> Option<&JobStream> {
+    /// Local streams come first. A job that was leased before goes only to a stream with leases. `can_wait` tells whether
+    /// other jobs could run while this one is on a stream that hangs.
+    pub(crate) fn select(
+        &mut self,
+        job_key: i64,
+        job: &JobValue<'_>,
+        now_ms: i64,
+        can_wait: impl Fn() -> bool,
+    ) -> Option<&JobStream> {
         let of_type = self.by_type.get_mut(job.job_type)?;
-        let has_rivals = of_type.rivals_until_ms.is_some();
+        let has_rivals = self.has_doubts && of_type.rivals_until_ms.is_some();
+        if has_rivals {
+            for stream in of_type.streams.iter_mut().filter(|it| it.trust == Trust::Doubted && !can_wait()) {
+                stream.trust = Trust::Resting(now_ms.saturating_add(POSTPONEMENT_MS));
+            }
+        }
         let count = of_type.streams.len();
         let turns = (0..count).map(|step| (of_type.next_index + step) % count);
         let mut takers = turns.filter(|index| {
@@ -218,11 +248,11 @@ impl JobStreams {
             return None;
         };
         of_type.next_index = (found + 1) % count;
-        let stream = &mut of_type.streams[found];
+        let stream = &of_type.streams[found];
         if stream.trust != Trust::Trusted {
-            stream.trust = Trust::Tested(job_key);
-        } else if self.has_doubts && stream.process_ids.is_empty() {
-            of_type.note_rival(now_ms);
+            of_type.streams[found].trust = Trust::Tested(job_key);
+        } else if self.has_doubts && of_type.can_replace(!stream.process_ids.is_empty(), stream.with_lease) {
+            of_type.note_rival(now_ms.saturating_add(PRESENCE_MS));
         }
         let stream = &mut of_type.streams[found];
         stream.credit -= 1;
@@ -253,15 +283,24 @@ impl JobStreams {
     }
 
     /// A job has timed out, so the stream that had it is doubted.
-    pub(crate) fn note_timeout(&mut self, job_key: i64, (job_type, deadline): (&str, i64), now_ms: i64) {
+    pub(crate) fn note_timeout(&mut self, job_key: i64, deadline: i64, now_ms: i64) {
         let Some((stream_id, _)) = self.holders.remove(&job_key).filter(|it| it.1 == deadline) else {
             return;
         };
-        self.set_trust(stream_id, Trust::Doubted);
-        if let Some(of_type) = self.by_type.get_mut(job_type).filter(|_| self.types.contains_key(&stream_id))
-        {
-            of_type.rivals_until_ms = of_type.rivals_until_ms.max(Some(now_ms.saturating_add(OFFER_MS)));
-            self.has_doubts = true;
+        let Some(stream) = self.stream_mut(stream_id) else { return };
+        let trust = match stream.trust {
+            Trust::Trusted => Trust::Doubted,
+            Trust::Tested(key) if key == job_key => {
+                Trust::Resting(now_ms.saturating_add(stream.timeout.saturating_mul(REST_TIMEOUTS)))
+            }
+            other => other,
+        };
+        self.set_trust(stream_id, trust);
+        self.has_doubts = true;
+        let of_type = self.by_type.get_mut(&self.types[&stream_id]).expect("a stream stands under its type");
+        of_type.forget_rivals(now_ms);
+        if of_type.streams.iter().any(|stream| stream.trust == Trust::Trusted) {
+            of_type.note_rival(now_ms.saturating_add(OFFER_MS));
         }
     }
 
@@ -277,26 +316,36 @@ impl JobStreams {
         }
     }
 
-    /// A poll that may have any job has taken one.
-    pub(crate) fn note_poll(&mut self, job_type: &str, now_ms: i64) {
-        if let Some(of_type) = self.has_doubts.then(|| self.by_type.get_mut(job_type)).flatten() {
-            of_type.note_rival(now_ms);
+    /// A poll is a rival if it has left no job behind, or if it has taken one and could take all.
+    pub(crate) fn note_poll(
+        &mut self,
+        poll: &JobBatchValue<'_>,
+        has_jobs: bool,
+        is_drained: bool,
+        now_ms: i64,
+    ) {
+        let Some(of_type) = self.by_type.get_mut(poll.job_type) else { return };
+        if is_drained || has_jobs && of_type.can_replace(!poll.process_ids.is_empty(), poll.with_lease) {
+            of_type.rivals_until_ms = Some(now_ms.saturating_add(PRESENCE_MS));
         }
     }
 
-    /// Lets doubted streams have jobs again if no other worker has come, or if their test job has gone without an answer.
+    /// Lets doubted streams have jobs again if no other worker has come, and prepares their next test.
     pub(crate) fn review_doubts(&mut self, now_ms: i64, is_activated: impl Fn(i64, i64) -> bool) {
         if !std::mem::take(&mut self.has_doubts) {
             return;
         }
         for of_type in self.by_type.values_mut() {
-            // The clock may have been set back.
-            let is_over = |until_ms: &mut i64| !(1..=PRESENCE_MS).contains(&until_ms.saturating_sub(now_ms));
-            let mut has_changed = of_type.rivals_until_ms.take_if(is_over).is_some();
+            let mut has_changed = of_type.forget_rivals(now_ms);
             for stream in &mut of_type.streams {
-                if let Trust::Tested(key) = stream.trust
-                    && !self.holders.get(&key).is_some_and(|(_, deadline)| is_activated(key, *deadline))
-                {
+                let is_over = match stream.trust {
+                    Trust::Tested(key) => {
+                        !self.holders.get(&key).is_some_and(|(_, deadline)| is_activated(key, *deadline))
+                    }
+                    Trust::Resting(until_ms) => until_ms <= now_ms,
+                    Trust::Trusted | Trust::Doubted => false,
+                };
+                if is_over {
                     (stream.trust, has_changed) = (Trust::Doubted, true);
                 }
                 self.has_doubts |= stream.trust != Trust::Trusted;
@@ -424,27 +473,35 @@ mod tests {
     fn a_stream_whose_job_has_timed_out_yields_to_other_workers() {
         let mut streams = JobStreams::default();
         let push = |streams: &mut JobStreams, key, worker| {
-            let stream_id = streams.select(key, &job(worker), 0)?.stream_id;
+            let stream_id = streams.select(key, &job(worker), 0, || true)?.stream_id;
             streams.note_push(key, (stream_id, 7), |_, _| true);
             Some(stream_id)
         };
         open(&mut streams, 1, 99);
         assert_eq!(push(&mut streams, 10, ""), Some(1));
-        streams.note_timeout(10, ("t", 7), 0);
-        assert_eq!(push(&mut streams, 10, "hung"), None, "polls get their chance");
-        streams.review_doubts(OFFER_MS, |_, _| true);
-        assert_eq!([10, 11].map(|key| push(&mut streams, key, "hung")), [Some(1); 2], "nobody else has come");
-        streams.note_timeout(10, ("t", 7), 0);
-        assert!(
-            streams.open(
-                &StreamOpenFrame { stream_id: 2, job_type: "t", credit: 99, ..Default::default() },
-                false
-            )
+        streams.note_timeout(10, 7, 0);
+        assert_eq!(push(&mut streams, 10, "hung"), Some(1), "there is no other worker");
+        streams.note_poll(&JobBatchValue { job_type: "t", ..JobBatchValue::default() }, false, true, 0);
+        streams.note_timeout(10, 7, 0);
+        assert_eq!(
+            [(10, "hung"), (11, "")].map(|(key, it)| push(&mut streams, key, it)),
+            [None; 2],
+            "it rests"
         );
+        streams.review_doubts(1, |_, _| true);
+        assert!(streams.select(11, &job(""), 1, || false).is_none(), "a test must not take the only permit");
+        streams.review_doubts(1 + POSTPONEMENT_MS, |_, _| true);
+        let remote = StreamOpenFrame { stream_id: 2, job_type: "t", credit: 99, ..Default::default() };
+        assert!(streams.open(&remote, false));
         let taken = [(10, "hung"), (12, ""), (13, ""), (14, "")].map(|(key, it)| push(&mut streams, key, it));
         assert_eq!(taken, [2, 1, 2, 2].map(Some), "it gets one new job");
         streams.note_answer(12);
         assert_eq!([15, 16].map(|key| push(&mut streams, key, "")), [Some(1); 2], "it has proven itself");
+        streams.close(2);
+        streams.note_timeout(15, 7, 0);
+        assert_eq!(push(&mut streams, 15, "hung"), None);
+        streams.review_doubts(PRESENCE_MS, |_, _| true);
+        assert_eq!(push(&mut streams, 15, "hung"), Some(1), "the others have gone");
     }
 
     #[test]
@@ -455,12 +512,12 @@ mod tests {
         open(&mut streams, 1, 2);
         open(&mut streams, 2, 1);
         let taken: Vec<_> =
-            (0..6).map(|_| streams.select(1, &job(""), 0).map(|stream| stream.stream_id)).collect();
+            (0..6).map(|_| streams.select(1, &job(""), 0, || true).map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(1), Some(2), Some(1), Some(9), Some(9), None]);
         streams.add_credit(9, 1);
         streams.add_credit(2, 1);
         let taken: Vec<_> =
-            (0..2).map(|_| streams.select(1, &job(""), 0).map(|stream| stream.stream_id)).collect();
+            (0..2).map(|_| streams.select(1, &job(""), 0, || true).map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(2), Some(9)]);
     }
 
@@ -469,7 +526,7 @@ mod tests {
         let mut streams = JobStreams::default();
         open(&mut streams, 1, 5);
         streams.add_credit(1, -1);
-        assert!(streams.select(1, &job(""), 0).is_none() && streams.type_to_push().is_none());
+        assert!(streams.select(1, &job(""), 0, || true).is_none() && streams.type_to_push().is_none());
         open(&mut streams, 1, 2);
         assert_eq!(
             (streams.type_to_push(), streams.types.len()),
@@ -477,12 +534,12 @@ mod tests {
             "a job waits for the stream"
         );
         assert!(
-            streams.select(1, &job(""), 0).is_some()
-                && streams.select(1, &job(""), 0).is_some()
-                && streams.select(1, &job(""), 0).is_none()
+            streams.select(1, &job(""), 0, || true).is_some()
+                && streams.select(1, &job(""), 0, || true).is_some()
+                && streams.select(1, &job(""), 0, || true).is_none()
         );
         streams.refund_last();
-        assert!(streams.select(1, &job(""), 0).is_some());
+        assert!(streams.select(1, &job(""), 0, || true).is_some());
     }
 
     #[test]
@@ -522,11 +579,11 @@ mod tests {
         open(&mut streams, 1, 2);
         open(&mut streams, 2, 1);
         let taken: Vec<_> =
-            (0..4).map(|_| streams.select(1, &job(""), 0).map(|stream| stream.stream_id)).collect();
+            (0..4).map(|_| streams.select(1, &job(""), 0, || true).map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(1), Some(2), Some(1), None]);
         streams.add_credit(2, 1);
-        assert_eq!(streams.select(1, &job(""), 0).map(|stream| stream.stream_id), Some(2));
-        assert!(streams.select(1, &JobValue { job_type: "other", ..job("") }, 0).is_none());
+        assert_eq!(streams.select(1, &job(""), 0, || true).map(|stream| stream.stream_id), Some(2));
+        assert!(streams.select(1, &JobValue { job_type: "other", ..job("") }, 0, || true).is_none());
         assert_eq!(streams.type_to_push(), None, "starved, but without credit");
         streams.add_credit(1, 1);
         assert_eq!(streams.type_to_push(), Some("t"));

@@ -144,7 +144,10 @@ fn recursion_is_bounded() {
 #[test]
 fn patterns_are_bounded() {
     check("matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(a+)+$\")", "BOOLEAN");
-    check("matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(?=a)(a+)+\\\\1$\")", "NULL");
+    check(
+        "matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(?=a)(a+)+\\\\1$\")",
+        "failure: The evaluation takes more than",
+    );
     check("matches(\"a\", \"((a{1000}){1000}){1000}\")", "NULL");
     let many = "string join(for i in 1..200000 return \"a\")";
     check(format!("extract({many}, \"a*b|a\")"), "failure: The evaluation takes more than");

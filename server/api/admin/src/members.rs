@@ -135,7 +135,9 @@ impl ClusterRoutes {
         let mut change = self.commit_planned(true, plan)?;
         change.added = when_reachable(|| self.view().plan_growth(&change.after, request))?;
         if let Some(capacity) = self.view().topic_directory().capacity() {
-            capacity.check_change(&change.before, &change.after, change.added.as_ref())?;
+            capacity
+                .check_change(&change.before, &change.after, change.added.as_ref())
+                .map_err(|error| error.0)?;
         }
         if !request.dry_run {
             // New partitions are created on the new brokers, so they do not have to move.

@@ -142,5 +142,5 @@ pub fn check_new(topic: &Topic) -> Result<(), ApiError> {
         )));
     }
     thread_local::with(|requests| requests.capacity().map_or(Ok(()), |it| it.check_topic(topic)))
-        .map_err(invalid)
+        .map_err(|error| invalid(error.0))
 }

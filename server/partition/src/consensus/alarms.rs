@@ -36,8 +36,8 @@ pub(crate) fn alarm_text(alarm: &Alarm) -> String {
                 .to_owned()
         }
         Alarm::RollbackAccepted => {
-            "this disk is an old copy or has lost log files, and no majority of intact replicas remains; the partition continues with the most \
-             recent log, which may lack acknowledged commands"
+            "this disk is an old copy or has lost log files, and no majority of intact replicas remains; the partition \
+             continues with the most recent log, which may lack acknowledged commands"
                 .to_owned()
         }
         Alarm::SuspectTailDismissed { last } => format!(

@@ -30,3 +30,7 @@ pub use error::ReplicaError;
 pub use failover::{FailoverOrder, FailoverVerdict, ReplicaReport, judge_failover};
 pub use judge_survivors::{BrokerSurvey, Verdict, judge};
 pub use survey::{ReplicaSurvey, StoppedReplica};
+
+/// The remedies for the only replica of a partition whose log has lost entries.
+pub(crate) const RESTORE: &str = "bring back the deleted files, or restore a backup";
+pub(crate) const FORCE: &str = ", or give up the lost commands with `tidemill cluster force --data-dir DIR`";

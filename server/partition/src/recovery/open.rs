@@ -11,6 +11,7 @@ use super::losses::LossFile;
 use super::quarantine::DirectoryReader;
 use super::replay::{ReplayStart, Replayed, corrupt_ranges_after, replay};
 use super::voting::Findings;
+use super::{FORCE, RESTORE};
 use crate::Partition;
 use crate::consensus::Consensus;
 use crate::consensus::hard_state_file::{Found, StoredState};
@@ -193,13 +194,11 @@ fn refuse_loss(reader: &DirectoryReader<'_>, loss: &str, last: u64) -> Result<()
     let consensus = reader.consensus;
     let other = match consensus.target.as_slice() == [consensus.node] {
         true if last == 0 => "",
-        true => ", or give up the lost commands with `tidemill cluster force --data-dir DIR`",
+        true => FORCE,
         // The lost entries may have added the other voters.
         false => ", or replace this disk if other brokers have the partition",
     };
-    let reason = format!(
-        "partition {id}: {loss}, and it knows no other voter; bring back the deleted files, or restore a backup{other}"
-    );
+    let reason = format!("partition {id}: {loss}, and it knows no other voter; {RESTORE}{other}");
     Err(Fatal::new(ExitCode::Damage, reason))
 }
 

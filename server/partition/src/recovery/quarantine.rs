@@ -11,7 +11,7 @@ use tidemill_core::io::{Files, Io, IoError, Token};
 use tidemill_engine::EngineConfig;
 use tidemill_journal::Options;
 
-use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState};
+use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState, read_hard_state};
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::settings::ConsensusSettings;
 use crate::snapshot::{Helper, LoadedPartition, SnapshotSettings, load_partition};
@@ -52,7 +52,10 @@ impl DirectoryReader<'_> {
 
     fn try_load_partition(&self, io: &mut dyn Io) -> Result<LoadedPartition, Fatal> {
         let (journal, snapshots) = (self.journal.clone(), self.snapshots.clone());
-        load_partition(io, self.engine, self.directory, journal, snapshots, self.helper.clone())
+        // A failure of this read is reported when the file is opened.
+        let found = read_hard_state(&*io.files(), self.directory, journal.identity);
+        let is_forced = matches!(found, Ok(Found::State(vote)) if vote.status.state == ReplicaState::Forced);
+        load_partition(io, self.engine, self.directory, journal, snapshots, self.helper.clone(), is_forced)
     }
 
     /// Quarantines the files of a superseded replica before any of them are read.

@@ -125,8 +125,8 @@ impl StoppedReplica<'_> {
         };
         let recovered = recovered.map_err(self.context("cannot read the log"))?;
         let start = survey.last_index;
-        survey.is_short =
-            Findings { found: &vote, report: &recovered.report, snapshot: start }.loss().is_some();
+        survey.is_short = recovered.last.index < start
+            || Findings { found: &vote, report: &recovered.report, snapshot: start }.loss().is_some();
         survey.damage = recovered.report.damaged.iter().map(ToString::to_string).collect();
         survey.committed = known.max(start);
         if recovered.last.index > start && survey.damage.is_empty() {

@@ -24,6 +24,7 @@ use super::meta::SnapshotMeta;
 use super::read::{Blocks, LoadedState, Reader, SnapshotError, load};
 use super::store::{Found, Origin, RetainedSnapshot, SnapshotStore};
 use super::{SnapshotSettings, Snapshots};
+use crate::recovery::{FORCE, RESTORE};
 use crate::spill::SpillFiles;
 
 /// A partition's state and log, as recovered from disk.
@@ -49,6 +50,7 @@ struct Startup<'a> {
     options: &'a Options,
     engine: &'a EngineConfig,
     settings: &'a SnapshotSettings,
+    accepts_loss: bool,
 }
 
 /// A loaded snapshot, and the recovered log that continues from it.
@@ -72,6 +74,7 @@ enum Relation {
 }
 
 /// Loads the newest valid snapshot and recovers the journal after it. Blocking: runs before the shard serves requests.
+/// In a forced recovery, a log that ends before its snapshot starts again after it.
 ///
 /// # Errors
 /// The journal cannot be opened or is corrupt, or the state cannot be rebuilt from the snapshots and the log.
@@ -82,12 +85,14 @@ pub fn load_partition(
     options: Options,
     settings: SnapshotSettings,
     helper: Helper,
+    is_forced: bool,
 ) -> Result<LoadedPartition, Fatal> {
     let (files, journal) = (io.files(), directory.join("journal"));
     let id = engine.partition_id;
     let (mut store, found) =
         SnapshotStore::open(&*files, &settings.directory).map_err(|error| unreadable(id, &error))?;
-    let start = Startup { id, files, journal, options: &options, engine, settings: &settings };
+    let accepts_loss = is_forced || options.flush != FlushPolicy::EveryBatch;
+    let start = Startup { id, files, journal, options: &options, engine, settings: &settings, accepts_loss };
     let (mut usable, mut unusable, mut last_problem) = (None::<Usable>, Vec::new(), String::new());
     for candidate in found {
         let meta = match &mut usable {
@@ -178,10 +183,12 @@ impl Startup<'_> {
             (Relation::Differs, Origin::Taken) => {
                 return Ok(Err(format!("the snapshot {name} does not match the log")));
             }
-            (Relation::EndsBefore, Origin::Taken) if self.options.flush == FlushPolicy::EveryBatch => {
+            (Relation::EndsBefore, Origin::Taken) if !self.accepts_loss => {
+                let remedy =
+                    if self.options.repairable { String::new() } else { format!("; {RESTORE}{FORCE}") };
                 return Err(self.corruption(&format!(
                     "the journal ends at entry {last}, but the snapshot {name} was taken at entry {}: acknowledged \
-                     entries are lost",
+                     entries are lost{remedy}",
                     meta.index
                 )));
             }

@@ -167,9 +167,11 @@ fn damage_in_one_log_is_repaired_by_the_others() {
         assert!(all.len() > 5, "{} blocks", all.len());
         // Skip the last blocks, where corruption would look like a torn write.
         let count = 1 + random.below(5);
-        for _ in 0..count {
-            let at = random.below(all.len() as u64 - 3) as usize;
-            let other = all[random.below(all.len() as u64) as usize].clone();
+        // A second flip, or a block that is written over itself, would leave the log intact.
+        for at in std::collections::BTreeSet::from_iter(
+            (0..count).map(|_| random.below(all.len() as u64 - 3) as usize),
+        ) {
+            let other = all[(at + 1 + random.below(all.len() as u64 - 1) as usize) % all.len()].clone();
             damage(&disk, &all[at], random.below(4), &other);
         }
         let found = inspect(&disk).expect_err("the log is corrupt");

@@ -10,6 +10,13 @@ fn settled(seed: u64) -> (World, usize) {
     let leader = world.leader().expect("healed");
     assert!(world.publish(leader, None));
     (0..20).for_each(|_| world.reliable_round());
+    // The last tick may have left heartbeats.
+    for _ in 0..3 {
+        (0..3).for_each(|node| world.turn(node));
+        while !world.network.is_empty() {
+            world.deliver(0, false);
+        }
+    }
     (world, leader)
 }
 

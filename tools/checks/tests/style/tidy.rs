@@ -194,6 +194,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/cluster/src/host_names.rs",
                 "server/cluster/src/members_file.rs",
                 "server/cluster/src/peer_rpc.rs",
+                "server/api/admin/src/confirmation.rs",
                 "server/api/gateway/src/gateway.rs",
                 "server/query/history/src/audit/mod.rs",
                 "server/cluster/identity/src/identity.rs",

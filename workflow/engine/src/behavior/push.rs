@@ -9,7 +9,7 @@ use super::{leases, task_listener_jobs};
 use crate::applier;
 use crate::context::Context;
 use crate::job_limits::{keys, wake_workers};
-use crate::state::{JobRow, JobState, LabelsRow};
+use crate::state::{JobRow, JobState, LabelsRow, State};
 use crate::table::text_hash_wide;
 
 /// Pushes an activatable job to a stream. Without a stream, notifies clients that a job of its type is available.
@@ -63,6 +63,14 @@ pub fn with_job<'e, 'b, 'm, T>(
     result
 }
 
+/// Whether the limits of a job let the other waiting jobs run beside it.
+fn has_spare_permit(state: &State, job: &JobValue<'_>) -> bool {
+    state.job_gate(job.job_type).is_none_or(|policy| {
+        let key = job.policy_key();
+        state.free_permits(&policy) > 1 && state.free_key_permits(&policy, key) > 1
+    })
+}
+
 /// Writes JOB_BATCH ACTIVATED and pushes the job to the next stream. Returns false if no stream for it has credit. A job that is
 /// too large for a message gets an incident instead. The caller has checked that no policy holds the job.
 pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>) -> bool {
@@ -70,7 +78,8 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);
         return true;
     }
-    let Some(stream) = context.streams.select(job_key, job, context.keys.now_ms()) else {
+    let can_wait = || has_spare_permit(context.state, job);
+    let Some(stream) = context.streams.select(job_key, job, context.keys.now_ms(), can_wait) else {
         return false;
     };
     let mut variables = context.buffers.take();

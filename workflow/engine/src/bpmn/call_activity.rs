@@ -3,6 +3,7 @@
 use crate::behavior::{business_ids, calls, incidents, scopes, transitions, waiting};
 use crate::context::Context;
 use crate::instance::{Instance, StepResult, with_instance};
+use crate::limits::CALLERS_ENDED_PER_COMMAND;
 use crate::state::ElementState;
 
 pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResult {
@@ -24,11 +25,17 @@ pub fn terminate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     }
 }
 
-/// The called process instance was terminated. The call activity ends in a step of its own, because calls nest so deeply
-/// that one command cannot end all callers.
+/// The called process instance was terminated. Calls nest so deeply that one command cannot end all callers, so a
+/// continuation takes over at fixed depths. Shallow calls have the same records as in Zeebe.
 pub fn called_terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     let row = context.state.element(instance.key).expect("the caller checked that the instance exists");
-    if row.element_state() == ElementState::Terminating {
+    if row.element_state() != ElementState::Terminating {
+        return;
+    }
+    let depth = 1 + context.state.callers(instance.process_instance_key).count();
+    if depth.is_multiple_of(CALLERS_ENDED_PER_COMMAND) {
         scopes::request_terminations(context, instance, instance.key);
+    } else {
+        transitions::finish_termination(context, instance);
     }
 }

@@ -41,9 +41,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if let Some(policy) = is_empty.then(|| context.state.job_gate(value.job_type)).flatten() {
         job_limits::note_worker(context, &policy);
     }
-    if !is_empty && value.process_ids.is_empty() {
-        context.streams.note_poll(value.job_type, context.keys.now_ms());
-    }
     let written = (!is_empty).then(|| {
         let key = context.next_key();
         context.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &activated)
@@ -51,6 +48,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let is_drained = context.level.has(Capability::ConcurrentPolls)
         && !activated.truncated
         && !job_limits::has_available_job(context.state, value.job_type);
+    context.streams.note_poll(&value, !is_empty, is_drained, context.keys.now_ms());
     let mut response = context.buffers.take();
     JobBatchValue { jobs: jobs.as_list(), is_drained, ..activated }.put(&mut response);
     match written {

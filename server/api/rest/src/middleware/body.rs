@@ -97,7 +97,7 @@ impl Reservation<'_> {
     /// A body with many small values counts as a larger one.
     fn add_values(&mut self, body: &[u8], has_variables: bool) -> Result<(), BodyError> {
         let size = JsonSize::of(body, if has_variables { &VARIABLE_MEMBERS } else { &[] });
-        size.check().map_err(BodyError::TooManyValues)?;
+        size.check().map_err(|limit| BodyError::TooManyValues(limit.0))?;
         if size.weight_bytes() > self.bytes { self.add(size.weight_bytes() - self.bytes) } else { Ok(()) }
     }
 }

@@ -30,7 +30,8 @@ pub(super) enum Verdict {
     Unknown,
 }
 
-/// The last announcement in one topic, with its time on the monotonic clock. While another is in progress, the time is `u64::MAX`.
+/// The last announcement in one topic, with its time on the monotonic clock. While another is in progress, the
+/// time is `u64::MAX`.
 #[derive(Default)]
 pub(super) struct Announcement(tokio::sync::Mutex<Option<(Verdict, u64)>>);
 

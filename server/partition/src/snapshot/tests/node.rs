@@ -119,8 +119,15 @@ impl<'a> Node<'a> {
         let mut io = disk.io(16);
         let config = EngineConfig::single();
         let (options, settings) = (setup.options.clone(), setup.settings.clone());
-        let restored =
-            load_partition(&mut io, &config, Path::new(DIRECTORY), options, settings, Helper::inline())?;
+        let restored = load_partition(
+            &mut io,
+            &config,
+            Path::new(DIRECTORY),
+            options,
+            settings,
+            Helper::inline(),
+            false,
+        )?;
         let LoadedPartition { mut engine, journal, mut snapshots, loaded, spill_files, .. } = restored;
         let applied = loaded.map_or(0, |loaded| loaded.index);
         assert_eq!(
