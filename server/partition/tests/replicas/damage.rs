@@ -93,7 +93,7 @@ fn overwrite(disk: &SimDisk, path: &Path, offset: usize, bytes: &[u8]) {
 /// Corrupts a block. `kind` selects a bit flip, a lost write, a misdirected write of `other`, or a corrupt header.
 pub fn damage(disk: &SimDisk, block: &Block, kind: u64, other: &Block) {
     match kind {
-        0 => disk.corrupt(&block.path, block.offset + 96 + 70, 8),
+        0 => disk.corrupt(&block.path, block.offset + 96 + 20, 8),
         1 => overwrite(disk, &block.path, block.offset, &vec![0; block.length]),
         2 => {
             let content = disk.content(&other.path).expect("a file");
