@@ -226,9 +226,21 @@ fn summary_json(topics: &[Topic]) -> Value {
     summary
 }
 
+/// Gives a broker that has just started some time to check its backup store. Without a login, there are no details.
+fn request_health(connection: &Connection, topics: &[Topic]) -> Option<Health> {
+    let started = Instant::now();
+    loop {
+        let health = connection.glance::<Health>("/health")?;
+        let is_unchecked = health.backups.is_some_and(|it| it.is_unchecked);
+        if !is_unchecked || complaint_about(topics).is_some() || started.elapsed() >= HTTP_TIMEOUT {
+            return Some(health);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
 fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
-    // Without a login, it has no details.
-    let health = arguments.connection.glance::<Health>("/health");
+    let health = request_health(&arguments.connection, topics);
     let request_sinks =
         |_| arguments.connection.request_within(Method::GET, "/sinks", String::new(), HTTP_TIMEOUT).ok();
     let sinks: Option<SinkList> = health.as_ref().and_then(request_sinks);
@@ -279,12 +291,13 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     }
     describe_memory(&health);
     health.open_to_network.iter().for_each(|warning| output::note(&output::escaped(warning)));
+    let has_lost_backups = health.backups.is_some_and(|it| it.is_lost);
     let problems = health.problems.into_iter().map(|it| it.message).chain(check_sinks(&sinks));
     let problems: Vec<String> = problems.map(|message| output::escaped(&message).to_string()).collect();
     let mut complaints = Vec::from_iter(complaint_about(topics));
     match arguments.wait {
         // A rolling restart waits for the partitions, and may be what resolves a problem.
-        Some(_) if complaints.is_empty() => {
+        Some(_) if complaints.is_empty() && !has_lost_backups => {
             problems.iter().for_each(|it| output::note(&format!("problem: {it}")))
         }
         _ => complaints.extend(problems),
@@ -300,6 +313,9 @@ fn describe_backups(health: &Health) {
     let Some(backups) = health.backups else {
         return output::note("backups: the broker has no --backup-store");
     };
+    if backups.is_unchecked {
+        return output::note("backups: the store has not been checked yet");
+    }
     let Some(id) = backups.last_backup else {
         return output::note("backups: no usable one was found for this cluster");
     };

@@ -141,6 +141,7 @@ def lost_store():
         store.mkdir()
         broker.flags += ["--backup-interval-seconds", 3600]
         broker.start()
+        broker.fails(["has lost the backups", "acknowledge-loss"], "status", "--wait", 30)
         wait_for_problems(broker, "backups")
         broker.fails(["has lost the backups", "acknowledge-loss"], "status")
         broker.fails("has lost the backups", "backup", "create")

@@ -74,6 +74,15 @@ fn is_zero(number: &u64) -> bool {
 }
 
 impl BootstrapRecord {
+    /// The catalog term of an isolated copy, whose placement no leader may replace.
+    pub const ISOLATED_TERM: u64 = i64::MAX as u64;
+
+    /// A term in which a partition is known to have committed an entry; 0 for none.
+    pub fn committed_term(&self, partition: PartitionId) -> u64 {
+        let is_known = partition == PartitionId::CATALOG && self.catalog_term != Self::ISOLATED_TERM;
+        if is_known { self.catalog_term } else { 0 }
+    }
+
     /// The record of a new directory. `random` must differ for each directory.
     pub fn of_candidate(random: u64) -> Self {
         let candidate = Candidate { token: storable(random), ..Candidate::default() };

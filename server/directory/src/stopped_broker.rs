@@ -110,7 +110,9 @@ impl StoppedBroker {
     fn with_replica<T>(&self, partition: PartitionId, action: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
         let initial_members: Vec<u64> =
             self.map.initial_members(partition).iter().map(|it| NodeId::of(*it).get()).collect();
+        let record = self.directory.identity().bootstrap.clone().unwrap_or_default();
         action(&StoppedReplica {
+            committed_term: record.committed_term(partition),
             files: Arc::clone(&self.files),
             directory: &self.directory.partition_path(partition),
             identity: Identity { cluster: self.directory.identity().cluster_id, partition: partition.get() },

@@ -36,6 +36,8 @@ pub struct ConsensusSettings {
     pub has_moved: bool,
     /// What the replica does without files, if it is an initial member and the group has not moved.
     pub if_empty: EmptyReplica,
+    /// A term in which the group has committed an entry, as the broker's other files show; 0 for none.
+    pub committed_term: u64,
     /// The zone of each broker, as a number. Empty if the cluster has no zones.
     pub zones: Vec<(NodeId, u32)>,
     /// 0 for the preferred leader, 1 for the next choice, and so on.
@@ -81,6 +83,7 @@ impl ConsensusSettings {
             target: members,
             has_moved: false,
             if_empty: EmptyReplica::QueriesPeers,
+            committed_term: 0,
             zones: Vec::new(),
             rank: rank as u32,
             tick_ns: TICK_NS_DEFAULT,

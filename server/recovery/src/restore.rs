@@ -299,7 +299,7 @@ impl Restore {
         let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
         let overrides = metadata.overrides.clone();
         // The catalog of a later term would replace the placement of an isolated copy, which is not in the log.
-        let catalog_term = if self.is_isolated { i64::MAX as u64 } else { 0 };
+        let catalog_term = if self.is_isolated { BootstrapRecord::ISOLATED_TERM } else { 0 };
         identity.bootstrap = Some(BootstrapRecord {
             lineage: Some(lineage),
             overrides,

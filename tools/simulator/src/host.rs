@@ -130,6 +130,7 @@ impl Host {
             directory: &directory_of(partition),
             identity: Identity { cluster: self.site.cluster_id, partition: partition.get() },
             initial_members: Bootstrap::default().consensus(&self.site.view(), partition).initial_members,
+            committed_term: 0,
         })
     }
 

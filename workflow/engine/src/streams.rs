@@ -2,8 +2,8 @@
 //! ACTIVATED events contain the result. Replay does not need them.
 //!
 //! Credit shows only that a client's library reads the stream. A stream is therefore *doubted* from the timeout of one of its
-//! jobs until it finishes another. While it has *rivals*, which are polls and other streams that take jobs of the type, it gets
-//! only one new job as a test. Without rivals, it gets all jobs.
+//! jobs until it finishes another. Its *rivals* are the workers that take jobs of the type and have not failed since: other
+//! streams, and the polls, which count as one worker. With a rival, it gets only one new job as a test.
 
 use std::collections::BTreeMap;
 
@@ -37,6 +37,21 @@ enum Trust {
     Resting(i64),
 }
 
+/// How a worker compares with the others of its job type.
+#[derive(Clone, Copy, Debug, Default)]
+struct Standing {
+    /// The number of its last timeout among those of the partition; 0 if it has answered since.
+    failure: u64,
+    /// Until when it can be a rival, epoch ms by the machine's clock.
+    present_until_ms: Option<i64>,
+}
+
+impl Standing {
+    fn stay_until(&mut self, until_ms: i64) {
+        self.present_until_ms = self.present_until_ms.max(Some(until_ms));
+    }
+}
+
 /// An open job stream.
 #[derive(Debug)]
 pub struct JobStream {
@@ -57,11 +72,13 @@ pub struct JobStream {
     /// The number of jobs that may be pushed before new credit arrives.
     credit: i64,
     trust: Trust,
+    standing: Standing,
+    has_rival: bool,
 }
 
 impl JobStream {
-    fn has_room(&self, has_rivals: bool) -> bool {
-        self.credit > 0 && !(has_rivals && matches!(self.trust, Trust::Tested(_) | Trust::Resting(_)))
+    fn has_room(&self) -> bool {
+        self.credit > 0 && !(self.has_rival && matches!(self.trust, Trust::Tested(_) | Trust::Resting(_)))
     }
 
     fn may_have(&self, process_id: &str) -> bool {
@@ -83,25 +100,34 @@ struct StreamsOfType {
     next_job_key: Option<i64>,
     /// The number of the last turn in which its waiting jobs were pushed.
     last_turn: u64,
-    /// Until when other workers go before the doubted streams, epoch ms by the machine's clock.
-    rivals_until_ms: Option<i64>,
+    polls: Standing,
 }
 
 impl StreamsOfType {
     fn has_room(&self) -> bool {
-        self.streams.iter().any(|stream| stream.has_room(self.rivals_until_ms.is_some()))
+        self.streams.iter().any(JobStream::has_room)
     }
 
-    fn note_rival(&mut self, until_ms: i64) {
-        self.rivals_until_ms = self.rivals_until_ms.max(Some(until_ms));
+    /// Forgets workers that have stayed away.
+    fn forget_absent(&mut self, now_ms: i64) {
+        for standing in self.streams.iter_mut().map(|it| &mut it.standing).chain([&mut self.polls]) {
+            // The clock may have been set back.
+            standing.present_until_ms.take_if(|it| !(1..=PRESENCE_MS).contains(&it.saturating_sub(now_ms)));
+        }
     }
 
-    /// Forgets rivals that have stayed away. Returns whether there were any.
-    fn forget_rivals(&mut self, now_ms: i64) -> bool {
-        // The clock may have been set back.
-        self.rivals_until_ms
-            .take_if(|until_ms| !(1..=PRESENCE_MS).contains(&until_ms.saturating_sub(now_ms)))
-            .is_some()
+    /// Finds out which streams have a rival, after a standing has changed.
+    fn find_rivals(&mut self) {
+        let standings = self.streams.iter().map(|it| it.standing).chain([self.polls]);
+        let best = standings.filter(|it| it.present_until_ms.is_some()).map(|it| it.failure).min();
+        let mut has_more_room = false;
+        for stream in &mut self.streams {
+            let has_rival = best.is_some_and(|best| best < stream.standing.failure);
+            has_more_room |= std::mem::replace(&mut stream.has_rival, has_rival) && !has_rival;
+        }
+        if has_more_room {
+            self.look_again();
+        }
     }
 
     /// Whether a worker may have every job that the doubted streams may have.
@@ -133,6 +159,8 @@ pub struct JobStreams {
     holders: HashMap<i64, (i64, i64)>,
     /// The number of holders after the last search for such jobs.
     checked_count: usize,
+    /// The number of jobs that have timed out.
+    timeout_count: u64,
     /// Whether a stream may be doubted.
     has_doubts: bool,
     /// Whether new jobs wait for a later entry even if a stream has credit.
@@ -173,6 +201,8 @@ impl JobStreams {
             is_local,
             credit: i64::from(frame.credit),
             trust: Trust::Trusted,
+            standing: Standing::default(),
+            has_rival: false,
         });
         of_type.look_again();
         true
@@ -203,6 +233,7 @@ impl JobStreams {
         let Some(job_type) = self.types.remove(&stream_id) else { return false };
         let of_type = self.by_type.get_mut(&job_type).expect("a stream stands under its type");
         of_type.streams.retain(|stream| stream.stream_id != stream_id);
+        of_type.find_rivals();
         if of_type.streams.is_empty() {
             let removed = self.by_type.remove(&job_type).expect("checked before");
             self.types_with_waiting_jobs -= usize::from(removed.has_waiting_jobs);
@@ -226,9 +257,9 @@ impl JobStreams {
         can_wait: impl Fn() -> bool,
     ) -> Option<&JobStream> {
         let of_type = self.by_type.get_mut(job.job_type)?;
-        let has_rivals = self.has_doubts && of_type.rivals_until_ms.is_some();
-        if has_rivals {
-            for stream in of_type.streams.iter_mut().filter(|it| it.trust == Trust::Doubted && !can_wait()) {
+        if self.has_doubts {
+            let awaits_test = |it: &&mut JobStream| it.has_rival && it.trust == Trust::Doubted;
+            for stream in of_type.streams.iter_mut().filter(awaits_test).filter(|_| !can_wait()) {
                 stream.trust = Trust::Resting(now_ms.saturating_add(POSTPONEMENT_MS));
             }
         }
@@ -236,23 +267,37 @@ impl JobStreams {
         let turns = (0..count).map(|step| (of_type.next_index + step) % count);
         let mut takers = turns.filter(|index| {
             let stream = &of_type.streams[*index];
-            stream.has_room(has_rivals)
+            stream.has_room()
                 && stream.may_have(job.bpmn_process_id)
                 && (stream.with_lease || job.lease_token.is_empty())
-                && (stream.trust == Trust::Trusted || !has_rivals || job.worker.is_empty())
+                && (!stream.has_rival || job.worker.is_empty())
         });
-        let local = takers.clone().find(|index| of_type.streams[*index].is_local);
-        let Some(found) = local.or_else(|| takers.next()) else {
+        let found = if self.has_doubts {
+            // A test takes its turn. Otherwise, the stream that failed last comes last.
+            takers.min_by_key(|index| {
+                let stream = &of_type.streams[*index];
+                (if stream.has_rival { 0 } else { stream.standing.failure }, !stream.is_local)
+            })
+        } else {
+            takers.clone().find(|index| of_type.streams[*index].is_local).or_else(|| takers.next())
+        };
+        let Some(found) = found else {
             self.types_with_waiting_jobs += usize::from(!of_type.has_waiting_jobs);
             of_type.has_waiting_jobs = true;
             return None;
         };
         of_type.next_index = (found + 1) % count;
-        let stream = &of_type.streams[found];
-        if stream.trust != Trust::Trusted {
-            of_type.streams[found].trust = Trust::Tested(job_key);
-        } else if self.has_doubts && of_type.can_replace(!stream.process_ids.is_empty(), stream.with_lease) {
-            of_type.note_rival(now_ms.saturating_add(PRESENCE_MS));
+        if self.has_doubts {
+            let stream = &of_type.streams[found];
+            let can_replace = of_type.can_replace(!stream.process_ids.is_empty(), stream.with_lease);
+            let stream = &mut of_type.streams[found];
+            if stream.trust != Trust::Trusted {
+                stream.trust = Trust::Tested(job_key);
+            }
+            if can_replace {
+                stream.standing.stay_until(now_ms.saturating_add(PRESENCE_MS));
+                of_type.find_rivals();
+            }
         }
         let stream = &mut of_type.streams[found];
         stream.credit -= 1;
@@ -276,44 +321,42 @@ impl JobStreams {
     }
 
     /// A worker has sent a command for its job.
-    pub(crate) fn note_answer(&mut self, job_key: i64) {
-        if let Some((stream_id, _)) = self.holders.remove(&job_key).filter(|_| self.has_doubts) {
-            self.set_trust(stream_id, Trust::Trusted);
+    pub(crate) fn note_answer(&mut self, job_key: i64, job_type: &str) {
+        let holder = self.holders.remove(&job_key).map(|(stream_id, _)| stream_id);
+        let Some(of_type) = self.has_doubts.then(|| self.by_type.get_mut(job_type)).flatten() else { return };
+        match of_type.streams.iter_mut().find(|it| Some(it.stream_id) == holder) {
+            Some(stream) => (stream.trust, stream.standing.failure) = (Trust::Trusted, 0),
+            None if holder.is_none() => of_type.polls.failure = 0,
+            None => return,
         }
+        of_type.find_rivals();
     }
 
-    /// A job has timed out, so the stream that had it is doubted.
-    pub(crate) fn note_timeout(&mut self, job_key: i64, deadline: i64, now_ms: i64) {
-        let Some((stream_id, _)) = self.holders.remove(&job_key).filter(|it| it.1 == deadline) else {
-            return;
-        };
-        let Some(stream) = self.stream_mut(stream_id) else { return };
-        let trust = match stream.trust {
-            Trust::Trusted => Trust::Doubted,
-            Trust::Tested(key) if key == job_key => {
-                Trust::Resting(now_ms.saturating_add(stream.timeout.saturating_mul(REST_TIMEOUTS)))
+    /// A job has timed out, so its worker comes after all others.
+    pub(crate) fn note_timeout(&mut self, job_key: i64, job: &JobValue<'_>, now_ms: i64) {
+        let holder = self.holders.remove(&job_key).filter(|it| it.1 == job.deadline).map(|it| it.0);
+        let Some(of_type) = self.by_type.get_mut(job.job_type) else { return };
+        self.timeout_count += 1;
+        if holder.is_none() {
+            of_type.polls.failure = self.timeout_count;
+        }
+        of_type.forget_absent(now_ms);
+        for stream in &mut of_type.streams {
+            if Some(stream.stream_id) != holder {
+                stream.standing.stay_until(now_ms.saturating_add(OFFER_MS));
+                continue;
             }
-            other => other,
-        };
-        self.set_trust(stream_id, trust);
-        self.has_doubts = true;
-        let of_type = self.by_type.get_mut(&self.types[&stream_id]).expect("a stream stands under its type");
-        of_type.forget_rivals(now_ms);
-        if of_type.streams.iter().any(|stream| stream.trust == Trust::Trusted) {
-            of_type.note_rival(now_ms.saturating_add(OFFER_MS));
+            stream.standing = Standing { failure: self.timeout_count, present_until_ms: None };
+            stream.trust = match stream.trust {
+                Trust::Trusted => Trust::Doubted,
+                Trust::Tested(key) if key == job_key => {
+                    Trust::Resting(now_ms.saturating_add(stream.timeout.saturating_mul(REST_TIMEOUTS)))
+                }
+                other => other,
+            };
+            self.has_doubts = true;
         }
-    }
-
-    fn set_trust(&mut self, stream_id: i64, trust: Trust) {
-        if self
-            .stream_mut(stream_id)
-            .is_some_and(|stream| std::mem::replace(&mut stream.trust, trust) != trust)
-        {
-            self.by_type
-                .get_mut(&self.types[&stream_id])
-                .expect("a stream stands under its type")
-                .look_again();
-        }
+        of_type.find_rivals();
     }
 
     /// A poll is a rival if it has left no job behind, or if it has taken one and could take all.
@@ -326,7 +369,11 @@ impl JobStreams {
     ) {
         let Some(of_type) = self.by_type.get_mut(poll.job_type) else { return };
         if is_drained || has_jobs && of_type.can_replace(!poll.process_ids.is_empty(), poll.with_lease) {
-            of_type.rivals_until_ms = Some(now_ms.saturating_add(PRESENCE_MS));
+            let was_absent =
+                of_type.polls.present_until_ms.replace(now_ms.saturating_add(PRESENCE_MS)).is_none();
+            if was_absent {
+                of_type.find_rivals();
+            }
         }
     }
 
@@ -336,7 +383,9 @@ impl JobStreams {
             return;
         }
         for of_type in self.by_type.values_mut() {
-            let mut has_changed = of_type.forget_rivals(now_ms);
+            of_type.forget_absent(now_ms);
+            of_type.find_rivals();
+            let mut has_changed = false;
             for stream in &mut of_type.streams {
                 let is_over = match stream.trust {
                     Trust::Tested(key) => {
@@ -466,23 +515,44 @@ mod tests {
     }
 
     fn job(worker: &str) -> JobValue<'_> {
-        JobValue { job_type: "t", bpmn_process_id: "p", worker, ..JobValue::default() }
+        JobValue { job_type: "t", bpmn_process_id: "p", worker, deadline: 7, ..JobValue::default() }
+    }
+
+    fn push(streams: &mut JobStreams, key: i64, worker: &str) -> Option<i64> {
+        let stream_id = streams.select(key, &job(worker), 0, || true)?.stream_id;
+        streams.note_push(key, (stream_id, 7), |_, _| true);
+        Some(stream_id)
+    }
+
+    #[test]
+    fn a_job_goes_round_when_every_worker_has_failed() {
+        let mut streams = JobStreams::default();
+        open(&mut streams, 1, 99);
+        let remote = StreamOpenFrame { stream_id: 2, job_type: "t", credit: 99, ..Default::default() };
+        assert!(streams.open(&remote, false));
+        let fail = |streams: &mut JobStreams| {
+            let taker = push(streams, 10, "failed");
+            streams.note_timeout(10, &job(""), 0);
+            taker
+        };
+        assert_eq!([(); 4].map(|()| fail(&mut streams)), [1, 2, 1, 2].map(Some));
+        streams.note_poll(&JobBatchValue { job_type: "t", ..JobBatchValue::default() }, false, true, 0);
+        assert_eq!(
+            [(); 4].map(|()| fail(&mut streams)),
+            [None, Some(1), Some(2), None],
+            "the polls take their turn"
+        );
     }
 
     #[test]
     fn a_stream_whose_job_has_timed_out_yields_to_other_workers() {
         let mut streams = JobStreams::default();
-        let push = |streams: &mut JobStreams, key, worker| {
-            let stream_id = streams.select(key, &job(worker), 0, || true)?.stream_id;
-            streams.note_push(key, (stream_id, 7), |_, _| true);
-            Some(stream_id)
-        };
         open(&mut streams, 1, 99);
         assert_eq!(push(&mut streams, 10, ""), Some(1));
-        streams.note_timeout(10, 7, 0);
+        streams.note_timeout(10, &job(""), 0);
         assert_eq!(push(&mut streams, 10, "hung"), Some(1), "there is no other worker");
         streams.note_poll(&JobBatchValue { job_type: "t", ..JobBatchValue::default() }, false, true, 0);
-        streams.note_timeout(10, 7, 0);
+        streams.note_timeout(10, &job(""), 0);
         assert_eq!(
             [(10, "hung"), (11, "")].map(|(key, it)| push(&mut streams, key, it)),
             [None; 2],
@@ -495,10 +565,10 @@ mod tests {
         assert!(streams.open(&remote, false));
         let taken = [(10, "hung"), (12, ""), (13, ""), (14, "")].map(|(key, it)| push(&mut streams, key, it));
         assert_eq!(taken, [2, 1, 2, 2].map(Some), "it gets one new job");
-        streams.note_answer(12);
+        streams.note_answer(12, "t");
         assert_eq!([15, 16].map(|key| push(&mut streams, key, "")), [Some(1); 2], "it has proven itself");
         streams.close(2);
-        streams.note_timeout(15, 7, 0);
+        streams.note_timeout(15, &job(""), 0);
         assert_eq!(push(&mut streams, 15, "hung"), None);
         streams.review_doubts(PRESENCE_MS, |_, _| true);
         assert_eq!(push(&mut streams, 15, "hung"), Some(1), "the others have gone");

@@ -74,7 +74,11 @@ impl Partition {
         }
         let failed = |error: IoError| Fatal::new(ExitCode::IoFailure, format!("partition {id}: {error}"));
         let (mut hard_state, found) = reader.open_hard_state(&*io.files()).map_err(failed)?;
-        let findings = Findings { found: &found, report: &report, snapshot: applied };
+        let last_term = journal.last_term().get().max(loaded.as_ref().map_or(0, |loaded| loaded.term));
+        // The other voters of a group may have committed entries without this one.
+        let committed_term = if is_alone { consensus.committed_term } else { 0 };
+        let findings =
+            Findings { found: &found, report: &report, snapshot: applied, last_term, committed_term };
         let known = findings.verdict(&consensus);
         let status = known.status;
         let is_forced = status.state == ReplicaState::Forced;

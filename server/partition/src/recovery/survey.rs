@@ -62,6 +62,8 @@ pub struct StoppedReplica<'a> {
     pub identity: Identity,
     /// The initial configuration of the group.
     pub initial_members: Configuration,
+    /// See [`crate::ConsensusSettings::committed_term`].
+    pub committed_term: u64,
 }
 
 pub(super) fn brokers(set: &MemberSet) -> Vec<BrokerId> {
@@ -125,8 +127,10 @@ impl StoppedReplica<'_> {
         };
         let recovered = recovered.map_err(self.context("cannot read the log"))?;
         let start = survey.last_index;
-        survey.is_short = recovered.last.index < start
-            || Findings { found: &vote, report: &recovered.report, snapshot: start }.loss().is_some();
+        let (last_term, committed_term) = (survey.last_term.max(recovered.last.term), self.committed_term);
+        let findings =
+            Findings { found: &vote, report: &recovered.report, snapshot: start, last_term, committed_term };
+        survey.is_short = recovered.last.index < start || findings.loss().is_some();
         survey.damage = recovered.report.damaged.iter().map(ToString::to_string).collect();
         survey.committed = known.max(start);
         if recovered.last.index > start && survey.damage.is_empty() {

@@ -24,6 +24,10 @@ pub(super) struct Findings<'a> {
     pub(super) report: &'a RecoveryReport,
     /// The index of the loaded snapshot; 0 for none.
     pub(super) snapshot: u64,
+    /// The term of the last entry.
+    pub(super) last_term: u64,
+    /// A term in which the replica, as the only voter, is known to have committed an entry; 0 for none.
+    pub(super) committed_term: u64,
 }
 
 impl Findings<'_> {
@@ -45,7 +49,13 @@ impl Findings<'_> {
     /// The evidence that the log of a member was once longer.
     pub(super) fn loss(self) -> Option<String> {
         let (StoredState { committed, status, .. }, last) = (self.known(), self.last());
-        if status.state != ReplicaState::Member || !matches!(self.found, Found::State(_)) {
+        if last > Index::ZERO && self.last_term < self.committed_term && status.state != ReplicaState::Forced
+        {
+            Some(format!(
+                "it ends in term {}, but this broker has topics from term {}",
+                self.last_term, self.committed_term
+            ))
+        } else if status.state != ReplicaState::Member || !matches!(self.found, Found::State(_)) {
             None
         } else if let Some(segment) = self.lost_segment() {
             Some(format!("its file {} is missing or has no entries", segment.file_name()))

@@ -23,6 +23,7 @@ fn with_replica<T>(world: &World, node: usize, ask: impl FnOnce(&StoppedReplica<
         directory: Path::new("partition-1"),
         identity: Identity { cluster: 7, partition: 1 },
         initial_members: Configuration::of_voters(MemberSet::of(&initial_members).expect("few")),
+        committed_term: 0,
     })
 }
 

@@ -36,6 +36,12 @@ pub struct Recoverability {
     pub last_backup_ms: Option<i64>,
     /// The time of the newest state that can be restored.
     pub restorable_ms: Option<i64>,
+    /// The broker has just started, and has not compared the store with the cluster yet.
+    #[serde(default)]
+    pub is_unchecked: bool,
+    /// The store has lost the backups of this cluster.
+    #[serde(default)]
+    pub is_lost: bool,
 }
 
 /// The state of the backups as this broker knows it.
@@ -49,6 +55,7 @@ pub(super) struct Monitor {
     pub(super) loss: Mutex<Option<String>>,
     failure_count: Option<Counter>,
     is_outdated: AtomicBool,
+    is_unchecked: AtomicBool,
 }
 
 impl Monitor {
@@ -62,11 +69,14 @@ impl Monitor {
             loss: Mutex::default(),
             failure_count: registry.map(|it| it.counter("tidemill_backup_failures_total", help, &[])),
             is_outdated: AtomicBool::new(true),
+            is_unchecked: AtomicBool::new(true),
         }
     }
 
     pub fn recoverability(&self) -> Recoverability {
-        *locked(&self.recoverability)
+        let is_unchecked = self.is_unchecked.load(Ordering::Acquire);
+        let found = *locked(&self.recoverability);
+        Recoverability { is_unchecked, is_lost: self.is_store_lost(), ..found }
     }
 
     pub(super) fn newest_ms(&self) -> Option<i64> {
@@ -154,6 +164,8 @@ impl Coordinator {
                     (now.monotonic_ns + REFRESH_NS, watch.since_ms.min(now.wall.ms()));
                 watch.catalog = catalog;
                 coordinator.refresh(&mut watch, now);
+                // Without the catalog, a lost store looks like a new one.
+                coordinator.monitor.is_unchecked.fetch_and(!catalog.0, Ordering::Release);
                 let found = coordinator.monitor.recoverability();
                 for (gauge, ms) in gauges.iter().zip([found.last_backup_ms, found.restorable_ms]) {
                     gauge.set(ms.unwrap_or(0) / 1000);
@@ -220,6 +232,7 @@ impl Coordinator {
                     last_backup: stored.newest(),
                     last_backup_ms: stored.newest_ms,
                     restorable_ms,
+                    ..Recoverability::default()
                 };
                 *locked(&self.monitor.recoverability) =
                     if fault.is_none() { found } else { Recoverability::default() };

@@ -99,6 +99,7 @@ impl Bootstrap {
         let members: Vec<NodeId> = map.members(partition).into_iter().map(NodeId::of).collect();
         let settings = ConsensusSettings {
             if_empty: self.if_empty(view, partition),
+            committed_term: self.record.committed_term(partition),
             ..ConsensusSettings::new(NodeId::of(view.broker_id()), &initial_members, 0)
         };
         // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial

@@ -31,7 +31,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let count_max = retries::policy_of(context, key).timeout_count_max.filter(|_| is_counted);
     let job = context.state.job(key).expect("the guard checked that the job exists").job;
     if is_counted {
-        context.streams.note_timeout(key, job.deadline, context.keys.now_ms());
+        context.streams.note_timeout(key, &job, context.keys.now_ms());
     }
     let timeout_count = job.timeout_count.saturating_add(count_max.is_some().into());
     let written =
