@@ -81,6 +81,26 @@ def sole_replica():
             broker.start()
 
 
+@suite.check("a single broker refuses a partition 1 that is older than its topics")
+def old_catalog():
+    with Broker(partitions=1, standalone=True) as broker:
+        partition, old = broker.data_dir / "partitions/1", broker.directory / "old"
+        broker.deploy(WAITING)
+        broker.stop()
+        shutil.copytree(partition, old)
+        broker.start()
+        broker.run("topic", "create", "pay", "--partitions", 1)
+        broker.stop()
+        shutil.rmtree(partition)
+        old.rename(partition)
+        same(broker.fails_to_start("has topics from term", "tidemill cluster force"), DAMAGE)
+        (partition / "vote").unlink()
+        same(broker.fails_to_start("has topics from term", "tidemill cluster force"), DAMAGE)
+        tidemill("cluster", "force", "--data-dir", broker.data_dir, "--yes")
+        broker.start()
+        eventually("the report", lambda: any("creation was lost: pay" in it["message"] for it in broker.health()["problems"]))
+
+
 @suite.check("a forced recovery continues from a snapshot that is newer than the remaining log")
 def snapshot_after_the_log():
     with Broker(partitions=1, standalone=True, flags=["--snapshot-log-bytes", "1M"]) as broker:
