@@ -52,8 +52,10 @@ pub struct EngineConfig {
     pub checks_webhooks: bool,
     /// Whether subscriptions of other partitions are known to be delayed. [`crate::Engine::set_arrived_until`] sets it.
     pub has_delayed_subscriptions: bool,
-    /// Whether partition 1 is unavailable, and no named limit has hosts. [`crate::Engine::watch_workers`] sets it.
-    pub lends_host_permits: bool,
+    /// Whether partition 1 is unavailable. [`crate::Engine::watch_workers`] sets it.
+    pub is_scheduler_silent: bool,
+    /// False if no named limit has hosts. [`crate::Engine::watch_workers`] sets it.
+    pub may_have_host_limits: bool,
     /// The fingerprints of the steps that have ended the process twice. Their instances are quarantined.
     pub fatal_steps: Vec<u64>,
     /// The global task listeners of the configuration file, as an encoded `GlobalListenerBatchValue`. Events contain the
@@ -112,7 +114,8 @@ impl EngineConfig {
             idempotency_ms: limits::IDEMPOTENCY_MS,
             checks_webhooks: false,
             has_delayed_subscriptions: false,
-            lends_host_permits: false,
+            is_scheduler_silent: false,
+            may_have_host_limits: true,
             fatal_steps: Vec::new(),
             global_listeners: Vec::new(),
             assumed_commands: 0,

@@ -21,8 +21,8 @@ impl Engine {
     pub fn watch_workers(&mut self, now_ms: i64, may_have_host_limits: bool) {
         let deadlines = &self.state.deadlines;
         self.streams.review_doubts(now_ms, |key, deadline| deadlines.contains(&(deadline, key)));
-        self.config.lends_host_permits =
-            !may_have_host_limits && job_limits::is_scheduler_silent(&self.state, now_ms);
+        self.config.may_have_host_limits = may_have_host_limits;
+        self.config.is_scheduler_silent = job_limits::is_scheduler_silent(&self.state, now_ms);
     }
 
     /// Leaves all pushes to [`Self::push_jobs`], so that the caller controls their rate.

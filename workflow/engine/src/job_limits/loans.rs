@@ -5,7 +5,7 @@
 //! are right again afterwards. Meanwhile, each connector process still limits its own calls.
 
 use tidemill_model::input_branches::REST_JOB_TYPE;
-use tidemill_record::{LimitPhase, PermitTable};
+use tidemill_record::{LimitPhase, PermitMode, PermitTable};
 
 use super::settings::HOST_CONCURRENCY;
 use super::{Changes, SCHEDULER};
@@ -20,9 +20,9 @@ pub fn is_scheduler_silent(state: &State, now_ms: i64) -> bool {
         && now_ms.saturating_sub(state.permit_link(SCHEDULER).sent_at) >= PERMIT_STALL_MS
 }
 
-/// The limit of the connector's jobs and its number, if that is their only setting and permits are lent here.
+/// The limit of the connector's jobs and its number, if that is their only setting.
 fn automatic_limit(state: &State, config: &EngineConfig) -> Option<(LimitRow, i64)> {
-    if !config.lends_host_permits || state.is_permit_link_free(SCHEDULER) {
+    if config.may_have_host_limits {
         return None;
     }
     let policy = state.job_policy(text_hash_wide(REST_JOB_TYPE))?;
@@ -32,6 +32,22 @@ fn automatic_limit(state: &State, config: &EngineConfig) -> Option<(LimitRow, i6
     Some((limit, policy.setting(HOST_CONCURRENCY)?.parse().ok()?))
 }
 
+/// The same, while permits are lent here.
+fn lent_limit(state: &State, config: &EngineConfig) -> Option<(LimitRow, i64)> {
+    let is_lending = config.is_scheduler_silent && !state.is_permit_link_free(SCHEDULER);
+    is_lending.then(|| automatic_limit(state, config)).flatten()
+}
+
+fn is_of_host(id: &AccountId) -> bool {
+    ![WHOLE_LIMIT, INVALID_HASH].contains(&id.1)
+}
+
+/// How many more permits an account may hold. A grant can answer a report from before the partition lent itself some.
+pub(super) fn room(state: &State, config: &EngineConfig, id: AccountId, account: &AccountRow) -> i64 {
+    let limit = automatic_limit(state, config).filter(|(limit, _)| limit.id == id.0 && is_of_host(&id));
+    limit.map_or(i64::MAX, |(_, concurrency)| (concurrency - account.active - account.permits).max(0))
+}
+
 /// The accounts whose jobs wait although their host has room, each with its missing permits.
 fn needs(state: &State, limit: i64, concurrency: i64) -> impl Iterator<Item = (AccountId, i64)> {
     let ids = state.permit_accounts.keys().range_from((limit, i64::MIN)).take_while(move |id| id.0 == limit);
@@ -39,18 +55,18 @@ fn needs(state: &State, limit: i64, concurrency: i64) -> impl Iterator<Item = (A
         let account = state.permit_account(id);
         (id, account.waiting.min(concurrency - account.active) - account.permits)
     };
-    ids.filter(|id| ![WHOLE_LIMIT, INVALID_HASH].contains(&id.1)).map(missing).filter(|(_, count)| *count > 0)
+    ids.filter(is_of_host).map(missing).filter(|(_, count)| *count > 0)
 }
 
 /// Whether [`lend`] has something to do.
 pub(super) fn is_due(state: &State, config: &EngineConfig) -> bool {
-    automatic_limit(state, config).is_some_and(|(limit, concurrency)| {
+    lent_limit(state, config).is_some_and(|(limit, concurrency)| {
         limit.phase == LimitPhase::Counted || needs(state, limit.id, concurrency).next().is_some()
     })
 }
 
 pub(super) fn lend(state: &mut State, config: &EngineConfig, changes: &mut Changes) {
-    let Some((limit, concurrency)) = automatic_limit(state, config) else { return };
+    let Some((limit, concurrency)) = lent_limit(state, config) else { return };
     if limit.phase == LimitPhase::Counted {
         return changes.put_limit(state, &LimitRow { phase: LimitPhase::Keying, ..limit });
     }
@@ -62,7 +78,7 @@ pub(super) fn lend(state: &mut State, config: &EngineConfig, changes: &mut Chang
             PermitTable::Account,
             id,
             0,
-            &AccountRow { permits, returned, is_stale: true, ..before },
+            &AccountRow { permits, returned, mode: PermitMode::Own, stock: 0, is_stale: true, ..before },
         );
         changes.wake(limit.job_type);
     }

@@ -351,7 +351,10 @@ pub(super) fn take_grant(
     let Grant { mode, unrated, hold, .. } = *grant;
     let mut account = AccountRow { mode, hold, is_stale: before.is_stale || grant.is_withdrawn, ..before };
     if can_use(state, &before, grant) {
-        account.permits += grant.permits;
+        let taken = grant.permits.min(super::loans::room(state, context.config, id, &before));
+        account.permits += taken;
+        account.returned += grant.permits - taken;
+        account.is_stale |= taken < grant.permits;
         account.requested = (before.requested - grant.permits).max(0);
         if unrated != before.unrated {
             account.unrated = unrated;
