@@ -319,6 +319,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/epochs", "released.epochs", cores=0.3)
     yield suite("compat/clock-errors", "released.clock_errors", cores=0.3)
     yield suite("compat/slots", "released.slots", cores=0.3)
+    yield suite("compat/segment-mark", "released.segment_mark", cores=0.3)
     yield suite("compat/named-limits", "released.named_limits", cores=0.3)
     yield suite("compat/canceled-calls", "released.canceled_calls", cores=0.3)
     yield suite("compat/migrated-messages", "released.migrated_messages", cores=0.3)
