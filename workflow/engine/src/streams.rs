@@ -320,7 +320,14 @@ impl JobStreams {
         self.holders.insert(job_key, holder);
     }
 
-    /// A worker has sent a command for its job.
+    /// A job has a new deadline.
+    pub(crate) fn note_deadline(&mut self, job_key: i64, deadline: i64) {
+        if let Some(holder) = self.holders.get_mut(&job_key) {
+            holder.1 = deadline;
+        }
+    }
+
+    /// A worker has reported the result of its job.
     pub(crate) fn note_answer(&mut self, job_key: i64, job_type: &str) {
         let holder = self.holders.remove(&job_key).map(|(stream_id, _)| stream_id);
         let Some(of_type) = self.has_doubts.then(|| self.by_type.get_mut(job_type)).flatten() else { return };
@@ -341,8 +348,14 @@ impl JobStreams {
             of_type.polls.failure = self.timeout_count;
         }
         of_type.forget_absent(now_ms);
+        // A worker that reopens its stream is known only by its name.
+        let is_closed = holder.is_some_and(|stream_id| !self.types.contains_key(&stream_id));
+        if is_closed {
+            // The polls are forgotten while a type has no stream.
+            of_type.polls.stay_until(now_ms.saturating_add(OFFER_MS));
+        }
         for stream in &mut of_type.streams {
-            if Some(stream.stream_id) != holder {
+            if Some(stream.stream_id) != holder && !(is_closed && stream.worker == job.worker) {
                 stream.standing.stay_until(now_ms.saturating_add(OFFER_MS));
                 continue;
             }
@@ -542,6 +555,23 @@ mod tests {
             [None, Some(1), Some(2), None],
             "the polls take their turn"
         );
+    }
+
+    #[test]
+    fn a_stream_is_doubted_although_it_has_extended_the_job_or_was_reopened() {
+        for is_reopened in [false, true] {
+            let mut streams = JobStreams::default();
+            open(&mut streams, 1, 99);
+            streams.note_poll(&JobBatchValue { job_type: "t", ..JobBatchValue::default() }, false, true, 0);
+            assert_eq!(push(&mut streams, 10, ""), Some(1));
+            streams.note_deadline(10, 8);
+            if is_reopened {
+                streams.close(1);
+                open(&mut streams, 2, 99);
+            }
+            streams.note_timeout(10, &JobValue { deadline: 8, ..job("") }, 0);
+            assert_eq!(push(&mut streams, 10, "hung"), None);
+        }
     }
 
     #[test]

@@ -41,7 +41,9 @@ pub fn check_lease(context: &mut Context<'_, '_, '_>, to: &str, token: &str, bod
     let key = context.header.key;
     let (_, place) = context.state.job_place(key).expect("the caller checked that the job exists");
     if place.lease_token.is_empty() || place.lease_token == token {
-        context.streams.note_answer(key, place.job_type);
+        if is_final_report(context.header.intent) {
+            context.streams.note_answer(key, place.job_type);
+        }
         return Ok(());
     }
     let problem =

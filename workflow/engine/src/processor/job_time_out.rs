@@ -16,6 +16,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (now_ms, timeout) = (context.log.timestamp, row.job.granted_timeout);
     if job_state == JobState::Activated && starts_later(row.job.deadline, timeout, now_ms) {
         let restarted = JobValue { deadline: now_ms.saturating_add(timeout), ..row.job };
+        context.streams.note_deadline(key, restarted.deadline);
         let written = context.log.event(key, ValueType::Job, JobIntent::TimeoutUpdated, &restarted);
         context.apply(written);
         return Ok(());

@@ -101,6 +101,7 @@ fn change(context: &mut Context<'_, '_, '_>, attribute: Attribute, value: &JobVa
         Attribute::Timeout => (JobIntent::TimeoutUpdated, JobValue { deadline, granted_timeout, ..job }),
         Attribute::Priority => (JobIntent::PriorityUpdated, JobValue { priority: value.priority, ..job }),
     };
+    context.streams.note_deadline(key, updated.deadline);
     let written = context.log.event(key, ValueType::Job, intent, &updated);
     context.apply(written);
     written
