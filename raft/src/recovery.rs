@@ -56,10 +56,8 @@ const MISMATCH_COUNT_MAX: u32 = 8;
 pub(crate) const UNKNOWN_END: Index = Index::new(1 << 62);
 /// The number of elections that may have happened without the knowledge of the peer which has detected a rollback.
 const ROLLBACK_TERM_MARGIN: u64 = 10_000;
-
-fn dismissal(last: Index) -> Alarm {
-    if last == UNKNOWN_END { Alarm::RollbackAccepted } else { Alarm::SuspectTailDismissed { last } }
-}
+/// The terms that a replica skips when it gives up a tail without an end. Every leader that it elects sees this gap.
+const LOSS_TERM_GAP: u64 = 1_000_000;
 
 /// A peer's response to a query about lost entries, which shows where its log ends.
 #[derive(Debug, Clone, Copy)]
@@ -153,6 +151,25 @@ impl Raft {
         self.finish_input();
     }
 
+    fn dismiss(&mut self, last: Index) {
+        if last == UNKNOWN_END {
+            self.output.alarms.push(Alarm::RollbackAccepted);
+            self.become_follower(Term::new(self.hard_state.term.get() + LOSS_TERM_GAP), NodeId::NONE);
+        } else {
+            self.output.alarms.push(Alarm::SuspectTailDismissed { last });
+        }
+    }
+
+    /// Whether the group has continued without an intact majority, and has committed no entry with data since. See
+    /// [`Log::last_committed_with_data`].
+    pub fn follows_loss(&self, empty_length: u32) -> bool {
+        let term = self.hard_state.term;
+        terms_in_generation(term) >= LOSS_TERM_GAP && {
+            let last = self.log.term(self.log.last_committed_with_data(empty_length)).unwrap_or(Term::ZERO);
+            term.get().saturating_sub(last.get()) >= LOSS_TERM_GAP
+        }
+    }
+
     /// Whether this replica lost its disk and has not rejoined.
     pub fn is_amnesiac(&self) -> bool {
         self.recovery.amnesia
@@ -218,7 +235,7 @@ impl Raft {
     pub(crate) fn dismiss_suspect_tail_alone(&mut self) {
         if self.can_dismiss_suspect_tail() {
             let last = self.recovery.suspect_tail.take().expect("checked above").last_index;
-            self.output.alarms.push(dismissal(last));
+            self.dismiss(last);
         }
     }
 
@@ -323,9 +340,8 @@ impl Raft {
             return None;
         }
         let last_index = suspect_tail.last_index.min(Index::new(committed));
-        let voters = configuration.voters.iter().chain(configuration.outgoing.iter());
-        let mut others = voters.filter(|id| *id != self.id);
-        let all_responded = others.all(|id| nack_of(id).is_some());
+        let all_responded = (configuration.voters.iter().chain(configuration.outgoing.iter()))
+            .all(|id| id == self.id || nack_of(id).is_some());
         if !all_responded || !is_group_known && !self.has_all_responses() {
             return Some((suspect_tail.last_term, last_index));
         }
@@ -344,7 +360,7 @@ impl Raft {
         if best_log >= (suspect_tail.last_term, last_index) {
             return Some((suspect_tail.last_term, last_index));
         }
-        self.output.alarms.push(dismissal(last_index));
+        self.dismiss(last_index);
         Some(best_log)
     }
 

@@ -81,6 +81,26 @@ def sole_replica():
             broker.start()
 
 
+@suite.check("a group whose replicas have all lost their newest segment does not reuse keys")
+def no_intact_replica():
+    with Cluster(partitions=1) as cluster:
+        first = cluster.brokers[0]
+        first.deploy(WAITING)
+        for broker in cluster.brokers:
+            broker.kill()
+        cluster.start()
+        cluster.wait_until_healthy()
+        lost = [int(retry(OUTAGE, first.create, "p")) for _ in range(5)]
+        cluster.wait_until_healthy()
+        for broker in cluster.brokers:
+            broker.kill()
+        for broker in cluster.brokers:
+            newest_segment(broker)[0].unlink()
+        cluster.start()
+        expect(int(retry(OUTAGE, first.create, "p")) > max(lost), "a key was reused")
+        expect(not any(first.is_active(key) for key in lost), "the instances were in the lost segment")
+
+
 @suite.check("a single broker refuses a partition 1 that is older than its topics")
 def old_catalog():
     with Broker(partitions=1, standalone=True) as broker:

@@ -128,6 +128,8 @@ impl Partition {
         if self.is_recovering() {
             if self.membership.is_forced() {
                 self.run_forced_recovery(now, scratch);
+            } else if self.leads_after_loss() {
+                self.recover_after_loss(now, scratch);
             }
             return is_behind;
         }
@@ -414,6 +416,20 @@ impl Partition {
         }
         self.append_recovery(now, scratch);
         self.forced_at = self.log.last_index();
+    }
+
+    /// Skips keys and positions once, after the same delay as a forced recovery.
+    #[cold]
+    fn recover_after_loss(&mut self, now: Now, scratch: &mut [u8]) {
+        if self.log.committed() < self.log.last_index() {
+            return;
+        }
+        if self.recovery_due_ns == 0 {
+            self.recovery_due_ns = now.monotonic_ns + RECOVERY_DELAY_NS;
+        } else if now.monotonic_ns >= self.recovery_due_ns {
+            self.recovery_due_ns = 0;
+            self.append_recovery(now, scratch);
+        }
     }
 
     /// Appends the entry that skips the keys and positions that lost entries may have used.

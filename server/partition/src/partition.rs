@@ -246,9 +246,16 @@ impl Partition {
         self.membership.join.state() == ReplicaState::Member
     }
 
-    /// Whether it was restored, was forced to continue alone or is failing over, and does not accept commands yet.
+    /// Whether it was restored, was forced to continue alone, is failing over or has lost entries, and does not accept commands yet.
     pub fn is_recovering(&self) -> bool {
-        self.membership.is_recovering() || self.consensus.raft.survivors().is_some()
+        self.membership.is_recovering()
+            || self.consensus.raft.survivors().is_some()
+            || self.leads_after_loss()
+    }
+
+    /// Whether it leads a group that may have lost committed entries, and has not skipped their keys yet.
+    pub(crate) fn leads_after_loss(&self) -> bool {
+        self.consensus.raft.follows_loss(tidemill_journal::ENTRY_HEADER_BYTES as u32) && self.is_serving()
     }
 
     /// Whether it has bootstrapped its group since the process started, which implies that the log was empty.

@@ -163,7 +163,7 @@ impl Partition {
     /// Reports that the disk is an old copy, so that this replica does not help to elect a leader that lacks the entries which
     /// it has forgotten. See [`tidemill_raft::Raft::note_rollback`].
     pub fn note_rollback(&mut self, notice: RollbackNotice, now_ns: u64) {
-        if self.is_member() && !self.is_recovering() {
+        if self.is_member() && (!self.is_recovering() || self.leads_after_loss()) {
             let raft = &self.consensus.raft;
             let (log, has_followed) = (raft.log(), notice.is_late && raft.leadership().leader.is_some());
             // A replica with the lost entries reports them itself, unless a snapshot replaces its log.
