@@ -62,7 +62,8 @@ impl Raft {
                 let body = Body::AppendReply(self.acknowledgement(Index::ZERO));
                 self.reply(message.from, self.hard_state.term, body, Index::ZERO);
             }
-            Body::Vote { pre: true, .. } => {
+            // Neither sender starts a term by itself, so it would repeat its request forever.
+            Body::Vote { pre: true, .. } | Body::SuspectTailQuery { .. } => {
                 let body = Body::VoteReply { pre: true, rejected: true };
                 self.reply(message.from, self.hard_state.term, body, Index::ZERO);
             }
