@@ -246,7 +246,7 @@ impl Partition {
         self.membership.join.state() == ReplicaState::Member
     }
 
-    /// Whether it was restored, was forced to continue alone, is failing over or has lost entries, and does not accept commands yet.
+    /// Whether it refuses commands after a restore, a forced recovery, a failover or a loss of entries.
     pub fn is_recovering(&self) -> bool {
         self.membership.is_recovering()
             || self.consensus.raft.survivors().is_some()
