@@ -60,11 +60,6 @@ impl Metadata {
         self.entries.get(name).map(|(_, content)| content.as_str())
     }
 
-    /// The names and contents of all entries.
-    pub fn contents(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.entries.iter().map(|(name, (_, content))| (name.as_str(), content.as_str()))
-    }
-
     /// The value of a command that replaces an entry unless it has changed. An empty content deletes it.
     pub fn put_command(&self, name: &str, content: &str) -> Vec<u8> {
         encoded(&MetadataValue { name, revision: self.revision_of(name) as i64, content })

@@ -56,7 +56,7 @@ type Waiter = (Vec<PartitionId>, Box<dyn FnOnce(Topology) + Send>);
 /// A broker's topology, which the replicas confirm on request.
 pub struct ConfirmedTopology {
     known: ViewTopology,
-    /// `None` for a standalone broker, which has nobody to ask.
+    /// `None` for a standalone broker, which has no peers.
     waiters: Option<SyncSender<Waiter>>,
 }
 
@@ -143,14 +143,15 @@ impl Confirmer {
 
     fn ask(&self, brokers: &[BrokerId]) -> Answers {
         let (own, deadline_ns) = (self.view.broker_id(), self.clock.monotonic_ns() + PEER_TIMEOUT_NS);
-        let left = || Duration::from_nanos(deadline_ns.saturating_sub(self.clock.monotonic_ns()));
+        let left =
+            |deadline_ns: u64| Duration::from_nanos(deadline_ns.saturating_sub(self.clock.monotonic_ns()));
         let peers = brokers.iter().copied().filter(|it| *it != own);
         let calls = Vec::from_iter(peers.map(|it| (it, self.rpc.call(it, &ReplicasRequest {}))));
         let mut answers =
             Answers::from_iter(brokers.contains(&own).then(|| (own, Answer::Replicas(self.own_replicas()))));
         let mut refusing = Vec::new();
         for (broker, call) in calls {
-            let response = call.wait(left());
+            let response = call.wait(left(deadline_ns));
             if matches!(response, Err(CallError::Refused)) {
                 refusing.push(broker);
             }
@@ -161,8 +162,7 @@ impl Confirmer {
         let calls =
             Vec::from_iter(refusing.into_iter().map(|it| (it, self.rpc.call(it, &SettingsRequest(None)))));
         for (broker, call) in calls {
-            if call.wait(Duration::from_nanos(deadline_ns.saturating_sub(self.clock.monotonic_ns()))).is_ok()
-            {
+            if call.wait(left(deadline_ns)).is_ok() {
                 answers.insert(broker, Answer::Running);
             }
         }
@@ -210,7 +210,7 @@ fn leaders_of(answers: &Answers) -> BTreeMap<u32, ReplicaProgress> {
     leaders.into_iter().map(|it| (it.partition, it)).collect()
 }
 
-/// Takes the health from the replicas of these partitions that the answers do not confirm.
+/// Marks the replicas of these partitions as unhealthy or dead unless the responses confirm their health.
 fn judge(
     mut topology: Topology,
     partitions: &BTreeSet<u32>,

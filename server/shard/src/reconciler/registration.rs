@@ -101,7 +101,8 @@ impl Reconciler {
         let (lineage, overrides) =
             (self.committed_lineage(metadata).or(record.lineage), self.view.settings().overrides());
         let settings = self.view.settings().record().or(record.settings);
-        let has_host_limits = Some(tidemill_engine::has_host_limits(metadata.contents()));
+        let policies = metadata.with_prefix(tidemill_record::value::JOB_POLICY_ENTRIES);
+        let has_host_limits = Some(tidemill_engine::has_host_limits(policies));
         self.view.topic_directory().set_host_limits(has_host_limits);
         self.store_bootstrap(
             BootstrapRecord { lineage, overrides, settings, has_host_limits, ..record },

@@ -62,13 +62,13 @@ pub(super) fn replace<'a>(
 }
 
 /// All matches in order.
-fn find_all(regex: &Pattern, input: &str) -> Result<Vec<Range<usize>>, BuiltinError> {
+fn find_all(regex: &Pattern, input: &str) -> Vec<Range<usize>> {
     let (mut matches, mut matcher) = (Vec::new(), Matcher::new(regex, input));
     while let Some(captures) = matcher.next_match() {
         budget::allocate(size_of::<Value<'_>>());
         matches.push(captures.whole());
     }
-    Ok(matches)
+    matches
 }
 
 /// Appends the replacement, in which `$1` and `${name}` refer to groups and a backslash quotes. Returns `None` for an
@@ -129,7 +129,7 @@ pub(super) fn split<'a>(interpreter: &mut Interpreter<'a, '_>, arguments: &[Valu
     };
     let regex = compiled(interpreter, pattern, "", " for delimiter")?;
     let (mut parts, mut end) = (Vec::new(), 0);
-    for found in find_all(&regex, input)? {
+    for found in find_all(&regex, input) {
         if found.end == 0 {
             continue;
         }
@@ -148,6 +148,6 @@ pub(super) fn extract<'a>(
         return Err(BuiltinError::IllegalArguments);
     };
     let regex = compiled(interpreter, pattern, "", "")?;
-    let found = find_all(&regex, input)?;
+    let found = find_all(&regex, input);
     Ok(Value::list(found.into_iter().map(|found| Value::string(&input[found])).collect()))
 }
