@@ -22,11 +22,11 @@ pub struct Transport {
     pub uses_edns: bool,
 }
 
-/// What a server knows about a name.
+/// A name server's result for a query.
 pub enum Answer {
     /// The name has no records of any type.
     NoName,
-    /// Those of the requested family, possibly none.
+    /// The addresses of the requested family. The list may be empty.
     Addresses(Vec<IpAddr>),
 }
 

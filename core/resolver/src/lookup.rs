@@ -78,7 +78,7 @@ fn in_hosts(name: &str, hosts: &str) -> Vec<IpAddr> {
     found
 }
 
-/// What a socket binds to in order to reach `remote`.
+/// The wildcard address in the family of `remote`.
 pub fn any_local(remote: IpAddr) -> SocketAddr {
     if remote.is_ipv4() { (Ipv4Addr::UNSPECIFIED, 0).into() } else { (Ipv6Addr::UNSPECIFIED, 0).into() }
 }

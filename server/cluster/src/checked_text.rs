@@ -1,5 +1,5 @@
 //! TOML files whose first line is a comment with the checksum of the rest. A file without that line is not checked, so
-//! those of earlier releases can be read, and an operator can edit one.
+//! files from earlier releases can be read, and an operator can edit a file.
 
 use twox_hash::XxHash3_64;
 

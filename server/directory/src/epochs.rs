@@ -16,7 +16,7 @@ impl DataDirectory {
     /// The epochs at the start; `None` if no release with epochs has used the directory in a cluster.
     ///
     /// # Errors
-    /// Those of release 0.5 cannot be moved for another reason than a full disk.
+    /// `epochs.json` cannot be replaced. A full disk is not an error.
     pub fn epochs(&self) -> Result<Option<EpochRecord>, DataDirectoryError> {
         let (path, own) = (self.path.join(FILE), self.identity.epochs.clone());
         let bytes = std::fs::read(&path).unwrap_or_default();

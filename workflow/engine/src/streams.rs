@@ -26,7 +26,7 @@ const POSTPONEMENT_MS: i64 = 1_000;
 /// The number of remembered jobs up to which those that have ended are not looked for.
 const HOLDER_COUNT_MIN: usize = 1024;
 
-/// What the jobs of a stream have shown.
+/// Whether a stream is known to finish its jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trust {
     Trusted,

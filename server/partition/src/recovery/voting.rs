@@ -17,7 +17,7 @@ use crate::consensus::hard_state_file::{Found, StoredState};
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::{ConsensusSettings, EmptyReplica, is_removed};
 
-/// What a start has found on the disk.
+/// The state of a replica's files at startup.
 #[derive(Clone, Copy)]
 pub(super) struct Findings<'a> {
     pub(super) found: &'a Found,

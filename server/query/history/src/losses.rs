@@ -13,7 +13,7 @@ use crate::files::create_private;
 /// While this file is in the history's directory, a gap in the log is no loss.
 const OFF_FILE: &str = "off";
 
-/// What the history of one partition has lost. Times are epoch milliseconds.
+/// The losses in the history of one partition. Times are epoch milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Losses {
     /// When it found a gap or a corrupt file that it has not repaired.

@@ -32,7 +32,7 @@ fn automatic_limit(state: &State, config: &EngineConfig) -> Option<(LimitRow, i6
     Some((limit, policy.setting(HOST_CONCURRENCY)?.parse().ok()?))
 }
 
-/// The same, while permits are lent here.
+/// The automatic limit, if this partition is lending itself permits.
 fn lent_limit(state: &State, config: &EngineConfig) -> Option<(LimitRow, i64)> {
     let is_lending = config.is_scheduler_silent && !state.is_permit_link_free(SCHEDULER);
     is_lending.then(|| automatic_limit(state, config)).flatten()
