@@ -204,6 +204,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cores", "broker.cores", needs=["openssl"])
     yield suite("structural-limits/quick", "broker.structural_limits")
     yield optimised(suite("structural-limits/full", "broker.structural_limits", "--full", cores=1))
+    yield suite("hung-workers", "broker.hung_workers", cores=0.5)
     yield suite("capacity", "broker.capacity")
     yield optimised(replace(suite("container", "broker.container"), is_exclusive=True))
     yield suite("sizes/small", "broker.sizes", "--sizes", "10,1000")

@@ -427,7 +427,6 @@ impl Partition {
         if self.recovery_due_ns == 0 {
             self.recovery_due_ns = now.monotonic_ns + RECOVERY_DELAY_NS;
         } else if now.monotonic_ns >= self.recovery_due_ns {
-            self.recovery_due_ns = 0;
             self.append_recovery(now, scratch);
         }
     }

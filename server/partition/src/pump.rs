@@ -256,7 +256,7 @@ impl Partition {
             None => false,
             Some(PendingEntry::TermStart) => {
                 let Some(meta) = self.append_without_records(&[], EntryKind::Normal) else { return false };
-                self.consensus.term_start = meta.index.get();
+                (self.consensus.term_start, self.recovery_due_ns) = (meta.index.get(), 0);
                 self.consensus.raft.propose(&meta).expect("Raft requested this entry");
                 true
             }

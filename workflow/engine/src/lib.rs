@@ -46,6 +46,7 @@ pub mod state;
 mod streams;
 pub mod table;
 mod work_limits;
+mod workers;
 
 pub use command::{Command, Processed};
 pub use config::{EngineConfig, Overrides};

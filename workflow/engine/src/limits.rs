@@ -153,6 +153,10 @@ pub const BATCH_FAILURE_TEXTS_MAX: i64 = 10_000;
 pub const BATCH_ITEMS_SEARCHED_MAX: i64 = 20_000;
 /// The maximal number of open job streams.
 pub const STREAMS_MAX: usize = 10_000;
+/// The maximal number of job types whose workers a leader remembers.
+pub const WORKER_TYPES_MAX: usize = 10_000;
+/// The maximal number of worker names that it remembers for one job type.
+pub const WORKERS_PER_TYPE_MAX: usize = 16;
 /// The maximal number of jobs that are pushed in one entry after streams got new credit.
 pub const PUSHED_PER_ENTRY_MAX: usize = 64;
 /// How long a subscription command to another partition can be unanswered before it is sent again, ms.

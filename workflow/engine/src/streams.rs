@@ -3,7 +3,7 @@
 //!
 //! Credit shows only that a client's library reads the stream. A stream is therefore *doubted* from the timeout of one of its
 //! jobs until it finishes another. Its *rivals* are the workers that take jobs of the type and have not failed since: other
-//! streams, and the polls, which count as one worker. With a rival, it gets only one new job as a test.
+//! streams, and [polling workers](crate::workers). With a rival, it gets only one new job as a test.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,10 @@ use tidemill_record::pattern::matches;
 use tidemill_record::value::{JobBatchValue, JobValue};
 
 use crate::limits::STREAMS_MAX;
+use crate::workers::{PRESENCE_MS, Workers};
 
 /// How long another stream counts as a rival before it has taken a job, ms.
 const OFFER_MS: i64 = 500;
-/// How long a worker counts as a rival after it has polled or taken a job, ms.
-const PRESENCE_MS: i64 = 60_000;
 /// After a failed test, the next one waits for this many timeouts of the stream.
 const REST_TIMEOUTS: i64 = 4;
 /// How long a test is postponed if its job would keep others from running, ms.
@@ -35,21 +34,6 @@ enum Trust {
     Tested(i64),
     /// It is doubted, and gets no test before this time.
     Resting(i64),
-}
-
-/// How a worker compares with the others of its job type.
-#[derive(Clone, Copy, Debug, Default)]
-struct Standing {
-    /// The number of its last timeout among those of the partition; 0 if it has answered since.
-    failure: u64,
-    /// Until when it can be a rival, epoch ms by the machine's clock.
-    present_until_ms: Option<i64>,
-}
-
-impl Standing {
-    fn stay_until(&mut self, until_ms: i64) {
-        self.present_until_ms = self.present_until_ms.max(Some(until_ms));
-    }
 }
 
 /// An open job stream.
@@ -72,11 +56,18 @@ pub struct JobStream {
     /// The number of jobs that may be pushed before new credit arrives.
     credit: i64,
     trust: Trust,
-    standing: Standing,
+    /// The number of its last timeout among those of the partition; 0 if it has answered since.
+    failure: u64,
+    /// Until when it can be a rival, epoch ms by the machine's clock.
+    present_until_ms: Option<i64>,
     has_rival: bool,
 }
 
 impl JobStream {
+    fn stay_until(&mut self, until_ms: i64) {
+        self.present_until_ms = self.present_until_ms.max(Some(until_ms));
+    }
+
     fn has_room(&self) -> bool {
         self.credit > 0 && !(self.has_rival && matches!(self.trust, Trust::Tested(_) | Trust::Resting(_)))
     }
@@ -100,7 +91,6 @@ struct StreamsOfType {
     next_job_key: Option<i64>,
     /// The number of the last turn in which its waiting jobs were pushed.
     last_turn: u64,
-    polls: Standing,
 }
 
 impl StreamsOfType {
@@ -108,21 +98,17 @@ impl StreamsOfType {
         self.streams.iter().any(JobStream::has_room)
     }
 
-    /// Forgets workers that have stayed away.
-    fn forget_absent(&mut self, now_ms: i64) {
-        for standing in self.streams.iter_mut().map(|it| &mut it.standing).chain([&mut self.polls]) {
+    /// Finds out which streams have a rival. `best_poller` is [`Workers::best_poller`].
+    fn find_rivals(&mut self, best_poller: Option<u64>, now_ms: i64) {
+        for stream in &mut self.streams {
             // The clock may have been set back.
-            standing.present_until_ms.take_if(|it| !(1..=PRESENCE_MS).contains(&it.saturating_sub(now_ms)));
+            stream.present_until_ms.take_if(|it| !(1..=PRESENCE_MS).contains(&it.saturating_sub(now_ms)));
         }
-    }
-
-    /// Finds out which streams have a rival, after a standing has changed.
-    fn find_rivals(&mut self) {
-        let standings = self.streams.iter().map(|it| it.standing).chain([self.polls]);
-        let best = standings.filter(|it| it.present_until_ms.is_some()).map(|it| it.failure).min();
+        let present = self.streams.iter().filter(|it| it.present_until_ms.is_some());
+        let best = present.map(|it| it.failure).chain(best_poller).min();
         let mut has_more_room = false;
         for stream in &mut self.streams {
-            let has_rival = best.is_some_and(|best| best < stream.standing.failure);
+            let has_rival = best.is_some_and(|best| best < stream.failure);
             has_more_room |= std::mem::replace(&mut stream.has_rival, has_rival) && !has_rival;
         }
         if has_more_room {
@@ -163,6 +149,7 @@ pub struct JobStreams {
     timeout_count: u64,
     /// Whether a stream may be doubted.
     has_doubts: bool,
+    pub(crate) workers: Workers,
     /// Whether new jobs wait for a later entry even if a stream has credit.
     pub(crate) defers_pushes: bool,
 }
@@ -190,6 +177,8 @@ impl JobStreams {
         frame.fetch_variables.iter().for_each(|name| fetch_variables.push(&name));
         let mut process_ids = ListBuffer::default();
         frame.process_ids.iter().for_each(|pattern| process_ids.push(&pattern));
+        let failure = self.workers.stream_failure(frame.job_type, frame.worker);
+        self.has_doubts |= failure > 0;
         let of_type = self.by_type.entry(frame.job_type.to_owned()).or_default();
         of_type.streams.push(JobStream {
             stream_id: frame.stream_id,
@@ -200,9 +189,11 @@ impl JobStreams {
             process_ids,
             is_local,
             credit: i64::from(frame.credit),
-            trust: Trust::Trusted,
-            standing: Standing::default(),
-            has_rival: false,
+            trust: if failure > 0 { Trust::Doubted } else { Trust::Trusted },
+            failure,
+            present_until_ms: None,
+            // The next review finds out.
+            has_rival: failure > 0,
         });
         of_type.look_again();
         true
@@ -233,7 +224,6 @@ impl JobStreams {
         let Some(job_type) = self.types.remove(&stream_id) else { return false };
         let of_type = self.by_type.get_mut(&job_type).expect("a stream stands under its type");
         of_type.streams.retain(|stream| stream.stream_id != stream_id);
-        of_type.find_rivals();
         if of_type.streams.is_empty() {
             let removed = self.by_type.remove(&job_type).expect("checked before");
             self.types_with_waiting_jobs -= usize::from(removed.has_waiting_jobs);
@@ -276,7 +266,7 @@ impl JobStreams {
             // A test takes its turn. Otherwise, the stream that failed last comes last.
             takers.min_by_key(|index| {
                 let stream = &of_type.streams[*index];
-                (if stream.has_rival { 0 } else { stream.standing.failure }, !stream.is_local)
+                (if stream.has_rival { 0 } else { stream.failure }, !stream.is_local)
             })
         } else {
             takers.clone().find(|index| of_type.streams[*index].is_local).or_else(|| takers.next())
@@ -295,8 +285,8 @@ impl JobStreams {
                 stream.trust = Trust::Tested(job_key);
             }
             if can_replace {
-                stream.standing.stay_until(now_ms.saturating_add(PRESENCE_MS));
-                of_type.find_rivals();
+                stream.stay_until(now_ms.saturating_add(PRESENCE_MS));
+                of_type.find_rivals(self.workers.best_poller(job.job_type, now_ms), now_ms);
             }
         }
         let stream = &mut of_type.streams[found];
@@ -328,38 +318,32 @@ impl JobStreams {
     }
 
     /// A worker has reported the result of its job.
-    pub(crate) fn note_answer(&mut self, job_key: i64, job_type: &str) {
-        let holder = self.holders.remove(&job_key).map(|(stream_id, _)| stream_id);
+    pub(crate) fn note_answer<'a>(&mut self, job_key: i64, job_type: &str, worker: impl FnOnce() -> &'a str) {
+        self.workers.note_answer(job_type, worker);
+        let Some((stream_id, _)) = self.holders.remove(&job_key) else { return };
         let Some(of_type) = self.has_doubts.then(|| self.by_type.get_mut(job_type)).flatten() else { return };
-        match of_type.streams.iter_mut().find(|it| Some(it.stream_id) == holder) {
-            Some(stream) => (stream.trust, stream.standing.failure) = (Trust::Trusted, 0),
-            None if holder.is_none() => of_type.polls.failure = 0,
-            None => return,
+        if let Some(stream) = of_type.streams.iter_mut().find(|it| it.stream_id == stream_id) {
+            (stream.trust, stream.failure) = (Trust::Trusted, 0);
+            if std::mem::take(&mut stream.has_rival) {
+                of_type.look_again();
+            }
         }
-        of_type.find_rivals();
     }
 
     /// A job has timed out, so its worker comes after all others.
     pub(crate) fn note_timeout(&mut self, job_key: i64, job: &JobValue<'_>, now_ms: i64) {
         let holder = self.holders.remove(&job_key).filter(|it| it.1 == job.deadline).map(|it| it.0);
-        let Some(of_type) = self.by_type.get_mut(job.job_type) else { return };
         self.timeout_count += 1;
-        if holder.is_none() {
-            of_type.polls.failure = self.timeout_count;
-        }
-        of_type.forget_absent(now_ms);
+        self.workers.note_timeout(job, holder.is_some(), self.timeout_count, now_ms);
+        let Some(of_type) = self.by_type.get_mut(job.job_type) else { return };
         // A worker that reopens its stream is known only by its name.
         let is_closed = holder.is_some_and(|stream_id| !self.types.contains_key(&stream_id));
-        if is_closed {
-            // The polls are forgotten while a type has no stream.
-            of_type.polls.stay_until(now_ms.saturating_add(OFFER_MS));
-        }
         for stream in &mut of_type.streams {
             if Some(stream.stream_id) != holder && !(is_closed && stream.worker == job.worker) {
-                stream.standing.stay_until(now_ms.saturating_add(OFFER_MS));
+                stream.stay_until(now_ms.saturating_add(OFFER_MS));
                 continue;
             }
-            stream.standing = Standing { failure: self.timeout_count, present_until_ms: None };
+            (stream.failure, stream.present_until_ms) = (self.timeout_count, None);
             stream.trust = match stream.trust {
                 Trust::Trusted => Trust::Doubted,
                 Trust::Tested(key) if key == job_key => {
@@ -369,7 +353,7 @@ impl JobStreams {
             };
             self.has_doubts = true;
         }
-        of_type.find_rivals();
+        of_type.find_rivals(self.workers.best_poller(job.job_type, now_ms), now_ms);
     }
 
     /// A poll is a rival if it has left no job behind, or if it has taken one and could take all.
@@ -380,24 +364,22 @@ impl JobStreams {
         is_drained: bool,
         now_ms: i64,
     ) {
-        let Some(of_type) = self.by_type.get_mut(poll.job_type) else { return };
-        if is_drained || has_jobs && of_type.can_replace(!poll.process_ids.is_empty(), poll.with_lease) {
-            let was_absent =
-                of_type.polls.present_until_ms.replace(now_ms.saturating_add(PRESENCE_MS)).is_none();
-            if was_absent {
-                of_type.find_rivals();
-            }
+        let of_type = self.has_doubts.then(|| self.by_type.get(poll.job_type)).flatten();
+        let is_restricted = !poll.process_ids.is_empty();
+        let can_replace = of_type.map_or(!is_restricted, |it| it.can_replace(is_restricted, poll.with_lease));
+        if is_drained || has_jobs && can_replace {
+            self.workers.note_poll(poll, now_ms);
         }
     }
 
-    /// Lets doubted streams have jobs again if no other worker has come, and prepares their next test.
+    /// Follows the workers that have come or gone, and prepares the next test of each doubted stream.
     pub(crate) fn review_doubts(&mut self, now_ms: i64, is_activated: impl Fn(i64, i64) -> bool) {
+        self.workers.remove_idle(now_ms);
         if !std::mem::take(&mut self.has_doubts) {
             return;
         }
-        for of_type in self.by_type.values_mut() {
-            of_type.forget_absent(now_ms);
-            of_type.find_rivals();
+        for (job_type, of_type) in &mut self.by_type {
+            of_type.find_rivals(self.workers.best_poller(job_type, now_ms), now_ms);
             let mut has_changed = false;
             for stream in &mut of_type.streams {
                 let is_over = match stream.trust {
@@ -550,6 +532,7 @@ mod tests {
         };
         assert_eq!([(); 4].map(|()| fail(&mut streams)), [1, 2, 1, 2].map(Some));
         streams.note_poll(&JobBatchValue { job_type: "t", ..JobBatchValue::default() }, false, true, 0);
+        streams.review_doubts(0, |_, _| true);
         assert_eq!(
             [(); 4].map(|()| fail(&mut streams)),
             [None, Some(1), Some(2), None],
@@ -571,6 +554,9 @@ mod tests {
             }
             streams.note_timeout(10, &JobValue { deadline: 8, ..job("") }, 0);
             assert_eq!(push(&mut streams, 10, "hung"), None);
+            open(&mut streams, 3, 99);
+            streams.review_doubts(0, |_, _| true);
+            assert_eq!(push(&mut streams, 10, "hung"), None, "a later stream of the worker is doubted too");
         }
     }
 
@@ -591,11 +577,17 @@ mod tests {
         streams.review_doubts(1, |_, _| true);
         assert!(streams.select(11, &job(""), 1, || false).is_none(), "a test must not take the only permit");
         streams.review_doubts(1 + POSTPONEMENT_MS, |_, _| true);
-        let remote = StreamOpenFrame { stream_id: 2, job_type: "t", credit: 99, ..Default::default() };
+        let remote = StreamOpenFrame {
+            stream_id: 2,
+            job_type: "t",
+            worker: "other",
+            credit: 99,
+            ..Default::default()
+        };
         assert!(streams.open(&remote, false));
         let taken = [(10, "hung"), (12, ""), (13, ""), (14, "")].map(|(key, it)| push(&mut streams, key, it));
         assert_eq!(taken, [2, 1, 2, 2].map(Some), "it gets one new job");
-        streams.note_answer(12, "t");
+        streams.note_answer(12, "t", || "");
         assert_eq!([15, 16].map(|key| push(&mut streams, key, "")), [Some(1); 2], "it has proven itself");
         streams.close(2);
         streams.note_timeout(15, &job(""), 0);

@@ -76,8 +76,8 @@ pub fn judge(
         // A restored replica waits for all other members.
         Some((_, survey)) if survey.is_seed => !members.iter().any(is_lost),
         Some((broker, survey)) if survey.state == ReplicaState::Forced => return Verdict::Ordered(broker),
-        // The only voter refuses to start with a part of its log.
-        Some((broker, survey)) if survey.is_short && members == [broker] => false,
+        // The only voter refuses to start with a part of its log, or with none of it.
+        _ if found.iter().any(|(broker, survey)| survey.is_short && members == [*broker]) => false,
         Some((_, survey)) => survey.quorums.iter().all(|voters| has_majority(voters)),
         None => has_majority(members),
     };

@@ -280,8 +280,8 @@ impl Startup<'_> {
         if first > 1 {
             let problem = if problem.is_empty() { "there is no snapshot" } else { problem };
             return Err(self.corruption(&format!(
-                "{problem}; the state cannot be rebuilt from the journal, because it starts at entry {first}; restore \
-                 the snapshots directory from a backup"
+                "{problem}; the state cannot be rebuilt from the journal, because it starts at entry {first}; \
+                 {RESTORE}"
             )));
         }
         Ok(recovered)

@@ -2,6 +2,7 @@
 //! may be lost while one intact copy exists, and every other loss must be reported.
 
 use tidemill_cluster::Problem;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{IoError, OpenOptions};
 use tidemill_journal::Identity;
 
@@ -12,6 +13,9 @@ use crate::host::directory_of;
 use crate::injected_damage::log_blocks;
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::world::World;
+
+/// More positions than the reports of a loss use.
+const POSITION_GAP_MIN: i64 = 1_000;
 
 pub const LOST_FILES: [Mistake; 5] = [
     Mistake { name: "short log beside a lagging replica", weight: 6, make: shorten_beside_lagging },
@@ -148,6 +152,13 @@ fn shorten_two(operator: &mut Operator<'_>, intact: usize) -> Result<(), String>
     operator.acknowledge_losses()
 }
 
+/// The highest next position among the replicas of partition 1.
+fn catalog_position(world: &World) -> i64 {
+    let replicas =
+        world.hosts.iter().flat_map(|it| it.replicas()).filter(|it| it.id() == PartitionId::CATALOG);
+    replicas.map(|it| it.engine().next_position()).max().unwrap_or(0)
+}
+
 /// All machines lose the files that they have written since their last start.
 fn shorten_all(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     // The checks of clients and backups assume that nothing acknowledged is lost.
@@ -163,6 +174,7 @@ fn shorten_all(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     switch_all_on(world);
     commit_something(operator, host)?;
     let world = &mut *operator.world;
+    let lost_end = catalog_position(world);
     (0..BROKER_COUNT).for_each(|host| switch_off(world, host));
     for (earlier, later) in volumes.into_iter().zip(Volume::copy_all(world)) {
         later.with_logs_of(earlier).attach(world)?;
@@ -172,6 +184,9 @@ fn shorten_all(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     operator.wait_until("a report of the loss on all brokers", |it| {
         (0..BROKER_COUNT).all(|host| reports(it.world, host, Problem::DataLoss))
     })?;
+    if catalog_position(operator.world) < lost_end + POSITION_GAP_MIN {
+        return Err("partition 1 has not skipped the keys and positions of its lost entries".to_owned());
+    }
     operator.world.faults.is_paused = false;
     operator.resume_clients();
     operator.acknowledge_losses()

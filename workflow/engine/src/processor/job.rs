@@ -42,7 +42,8 @@ pub fn check_lease(context: &mut Context<'_, '_, '_>, to: &str, token: &str, bod
     let (_, place) = context.state.job_place(key).expect("the caller checked that the job exists");
     if place.lease_token.is_empty() || place.lease_token == token {
         if is_final_report(context.header.intent) {
-            context.streams.note_answer(key, place.job_type);
+            let worker = || context.state.job(key).map_or("", |row| row.job.worker);
+            context.streams.note_answer(key, place.job_type, worker);
         }
         return Ok(());
     }

@@ -23,7 +23,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: JobBatchValue<'_> = decode(context, body)?;
     check(context, &value, body)?;
     let [mut keys, mut jobs, mut logged] = std::array::from_fn(|_| context.buffers.take_list());
-    let Collected { too_large, continues_at } = collect(context, &value, &mut keys, &mut jobs, &mut logged);
+    let Collected { too_large, continues_at, is_reserved } =
+        collect(context, &value, &mut keys, &mut jobs, &mut logged);
     let activated = JobBatchValue {
         job_keys: keys.as_list(),
         jobs: logged.as_list(),
@@ -50,7 +51,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         && !job_limits::has_available_job(context.state, value.job_type);
     context.streams.note_poll(&value, !is_empty, is_drained, context.keys.now_ms());
     let mut response = context.buffers.take();
-    JobBatchValue { jobs: jobs.as_list(), is_drained, ..activated }.put(&mut response);
+    let max_jobs_to_activate = if is_reserved && is_empty { 0 } else { value.max_jobs_to_activate };
+    JobBatchValue { jobs: jobs.as_list(), is_drained, max_jobs_to_activate, ..activated }.put(&mut response);
     match written {
         Some(written) => context.respond_with(written, &response),
         None => context.answer_with_command(&response),
@@ -83,6 +85,8 @@ struct Collected {
     too_large: Option<i64>,
     /// Where the search continues, after too many jobs that the worker may not have.
     continues_at: Option<JobPosition>,
+    /// Whether the next job is reserved for another worker. Later jobs wait too, because they could take its permit.
+    is_reserved: bool,
 }
 
 /// The jobs that an activation considers: by descending priority, and in the order of their keys within a priority.
@@ -198,6 +202,10 @@ fn collect(
                 break;
             }
             continue;
+        }
+        if context.streams.workers.is_reserved(&job, value.worker, context.keys.now_ms()) {
+            collected.is_reserved = true;
+            break;
         }
         variables.clear();
         let scratch = &mut context.buffers.collection;

@@ -117,6 +117,13 @@ record_value! {
     }
 }
 
+impl JobBatchValue<'_> {
+    /// Whether a response permits no job, because the next one is reserved for another worker.
+    pub fn is_reserved(&self) -> bool {
+        self.max_jobs_to_activate == 0
+    }
+}
+
 /// The worker name of the built-in connectors.
 pub const CONNECTOR_WORKER: &str = "tidemill-connectors";
 

@@ -40,6 +40,8 @@ impl OpenClaim {
         }
         if batch.truncated && (batch.from_key, batch.from_priority) != FIRST_JOB {
             (count > 0).then_some(Finding::Remaining(1))
+        } else if batch.is_reserved() {
+            Some(Finding::Remaining(1))
         } else if batch.is_drained || count == 0 && !batch.truncated {
             Some(Finding::Drained)
         } else if batch.truncated && self.claim.share_bytes > 0 {

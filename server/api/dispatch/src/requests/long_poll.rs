@@ -22,6 +22,8 @@ use crate::{ApiError, ErrorCode, JobBatch, error};
 
 /// The delay before a retry after all partitions have refused the poll.
 const RETRY_PAUSE_MS: u64 = 20;
+/// The delay before a retry after a partition has reserved its next job for another worker.
+const RESERVED_PAUSE_MS: u64 = 100;
 
 /// The key and the priority of the job at which a partition starts its scan.
 pub(crate) type Cursor = (i64, i32);
@@ -52,6 +54,8 @@ pub(crate) struct LongPoll {
     retries_end_at_ms: u64,
     has_response: bool,
     has_jobs: bool,
+    /// Whether a visited partition has reserved its next job for another worker.
+    is_deferred: bool,
     /// The refusals before the first response.
     refusals: Vec<Refusal>,
     error: Option<ApiError>,
@@ -108,6 +112,7 @@ impl LongPoll {
             retries_end_at_ms: ends_at_ms.max(now_ms + REFUSED_WAIT_MS_MAX),
             has_response: false,
             has_jobs: false,
+            is_deferred: false,
             refusals: Vec::new(),
             error: None,
             is_truncated: false,
@@ -183,7 +188,11 @@ impl LongPoll {
         }
         let mut group = self.group.lock();
         group.refresh(&requests.topic(self.topic).partitions, requests.config.probe_ms, now_ms);
-        let skipped = if is_ending || !self.has_response { &self.visited } else { &BTreeSet::new() };
+        let skipped = if is_ending || !self.has_response || self.is_deferred {
+            &self.visited
+        } else {
+            &BTreeSet::new()
+        };
         // Earlier releases cannot limit a response to its share.
         let is_concurrent = requests.level().has(Capability::ConcurrentPolls);
         let claims;
@@ -226,6 +235,11 @@ impl LongPoll {
         self.visited.clear();
         let group = self.group.clone();
         let mut group = group.lock();
+        if std::mem::take(&mut self.is_deferred) {
+            // Without a ticket, it leaves the hint to the other polls.
+            group.pass_on(now_ms);
+            return self.start_wait(self.ends_at_ms.min(now_ms + RESERVED_PAUSE_MS), requests);
+        }
         let due_ms = group.due_ms();
         if now_ms < due_ms && self.start_wait(due_ms.min(self.ends_at_ms), requests) {
             self.wait.as_mut().expect("it was just started").ticket = Some(group.enqueue());
@@ -307,6 +321,7 @@ impl LongPoll {
         let keys: Vec<i64> = batch.job_keys.iter().collect();
         (self.has_response, self.is_truncated) = (true, batch.truncated);
         self.has_jobs |= !keys.is_empty();
+        self.is_deferred |= batch.is_reserved();
         self.capacity = self.capacity.saturating_sub(keys.len());
         let cursor = (batch.from_key, batch.from_priority);
         if batch.truncated && cursor != FIRST_JOB {

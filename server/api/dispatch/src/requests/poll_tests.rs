@@ -30,6 +30,8 @@ struct Broker {
     threads: Vec<Thread>,
     jobs: [usize; PARTITIONS],
     refuses: [bool; PARTITIONS],
+    /// The thread whose polls must leave the jobs to others.
+    deferred_thread: Option<usize>,
     now_ms: u64,
     request_count: usize,
     delivered_count: usize,
@@ -81,14 +83,17 @@ impl Broker {
                 encoded(&RefusalFrame { request_id, ..Default::default() }),
             ));
         }
-        let count =
-            self.jobs[partition].min(JobBatchValue::take(value).unwrap().max_jobs_to_activate as usize);
+        let is_reserved = self.deferred_thread == Some(thread) && self.jobs[partition] > 0;
+        let max_jobs_to_activate =
+            if is_reserved { 0 } else { JobBatchValue::take(value).unwrap().max_jobs_to_activate };
+        let count = self.jobs[partition].min(max_jobs_to_activate as usize);
         self.jobs[partition] -= count;
         let mut keys = ListBuffer::default();
         keys.extend((0..count).map(|_| compose_key(partition_id as u32, 1)));
         let value = &encoded(&JobBatchValue {
             job_keys: keys.as_list(),
             is_drained: self.jobs[partition] == 0,
+            max_jobs_to_activate,
             ..Default::default()
         });
         inbox.push_back((
@@ -159,6 +164,21 @@ fn jobs_without_a_notification_are_found_by_probes_and_by_polls_that_do_not_wait
     broker.jobs = [1, 20, 0];
     broker.open(1, 21, -1);
     assert_eq!(broker.settle(0).1, 21);
+}
+
+#[test]
+fn a_reserved_job_wakes_another_poll_and_is_requested_again_after_a_pause() {
+    let mut broker = Broker { deferred_thread: Some(0), ..Broker::new() };
+    for thread in [0, 1] {
+        broker.open(thread, 1, 60_000);
+        broker.settle(0);
+    }
+    broker.add_jobs(0, 1, 2);
+    assert_eq!(broker.settle(0), (2, 1));
+    broker.add_jobs(0, 1, 2);
+    assert_eq!([0, 99, 1, 100].map(|ms| broker.settle(ms)), [(0, 0), (0, 0), (1, 0), (1, 0)]);
+    broker.deferred_thread = None;
+    assert_eq!(broker.settle(100), (1, 1));
 }
 
 #[test]
