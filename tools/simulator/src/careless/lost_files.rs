@@ -184,9 +184,9 @@ fn shorten_all(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     operator.wait_until("a report of the loss on all brokers", |it| {
         (0..BROKER_COUNT).all(|host| reports(it.world, host, Problem::DataLoss))
     })?;
-    if catalog_position(operator.world) < lost_end + POSITION_GAP_MIN {
-        return Err("partition 1 has not skipped the keys and positions of its lost entries".to_owned());
-    }
+    operator.wait_until("a gap after the lost positions", |it| {
+        catalog_position(it.world) >= lost_end + POSITION_GAP_MIN
+    })?;
     operator.world.faults.is_paused = false;
     operator.resume_clients();
     operator.acknowledge_losses()
