@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
+use tidemill_record::JobIntent;
 
 use crate::archive::{Chunk, DAY_MS, POSITION, value_column};
 use crate::draft::{KeyMap, insert_rows};
@@ -137,6 +138,16 @@ impl Document {
             };
             chunks[VARIABLE_TABLE].push(position, (1..).zip(variable.cells()).map(cell));
         }
+    }
+
+    /// Removes the steps that have no end, although the instance has finished.
+    pub fn remove_open_steps(&mut self) {
+        let job_ends =
+            [JobIntent::Completed, JobIntent::Canceled, JobIntent::ErrorThrown].map(|it| it as i64);
+        self.elements.retain(|it| it.state != state::ACTIVE);
+        self.incidents.retain(|it| it.state != incident_state::ACTIVE);
+        self.jobs.retain(|it| job_ends.contains(&it.state));
+        self.user_tasks.retain(|it| matches!(it.state, task_state::COMPLETED | task_state::CANCELED));
     }
 
     /// When the instance has finished, or the decision was evaluated on its own.

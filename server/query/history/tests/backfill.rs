@@ -1,4 +1,4 @@
-//! A gap in the log can end between the creation of an instance and its activation.
+//! Instances that a gap in the log cuts through.
 
 use serde_json::json;
 use tidemill_core::ids::PartitionId;
@@ -47,4 +47,35 @@ fn an_instance_keeps_its_variables_wherever_the_gap_ends_and_the_snapshot_is() {
             .map(|it| search(&history, it, json!({}))["page"]["totalItems"].take());
         assert_eq!(totals, [1, 2], "{gap_end} {snapshot}");
     }
+}
+
+#[test]
+fn an_instance_that_ends_before_the_backfill_has_no_open_steps() {
+    let (folder, mut log, key) = (Folder::new("ending"), Log::new(PartitionId::FIRST), compose_key(1, 7));
+    let element = |kind| json!({"processInstanceKey": key, "bpmnElementType": kind, "elementId": kind});
+    let job = json!({"processInstanceKey": key, "elementInstanceKey": key + 1, "type": "work"});
+    log.append_event("PROCESS_INSTANCE", "ELEMENT_ACTIVATING", key, element("PROCESS"));
+    log.append_event("PROCESS_INSTANCE", "ELEMENT_ACTIVATING", key + 1, element("SERVICE_TASK"));
+    log.append_event("JOB", "CREATED", key + 2, job.clone());
+    let history = history(&folder.0);
+    let mut store = history.open(PartitionId::FIRST).unwrap();
+    log.feed(&mut store);
+    log.append_event("JOB", "COMPLETED", key + 2, job.clone());
+    log.append_event("PROCESS_INSTANCE", "ELEMENT_COMPLETED", key + 1, element("SERVICE_TASK"));
+    store.skip(Gap { first_position: 4, last_position: 5 }, log.entries[4].1).unwrap();
+    log.append_event("JOB", "CREATED", key + 3, job.clone());
+    log.append_event("JOB", "COMPLETED", key + 3, job);
+    log.append_event("PROCESS_INSTANCE", "ELEMENT_COMPLETED", key, element("PROCESS"));
+    log.feed(&mut store);
+    store.backfill(&mut State([0], Vec::new())).unwrap();
+    let count = |(entity, state)| {
+        search(&history, entity, json!({"filter": {"state": state}}))["page"]["totalItems"].take()
+    };
+    let searches = [
+        ("process-instances", "COMPLETED"),
+        ("jobs", "COMPLETED"),
+        ("jobs", "CREATED"),
+        ("element-instances", "ACTIVE"),
+    ];
+    assert_eq!(searches.map(count), [1, 1, 0, 0]);
 }

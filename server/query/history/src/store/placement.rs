@@ -89,6 +89,10 @@ impl Store {
                 }
                 self.delete_instance(ended.instance)?;
             }
+            // No backfill will correct the steps that have ended in the gap.
+            if self.marks.unsure_key.is_some_and(|unsure| ended.instance <= unsure) {
+                document.remove_open_steps();
+            }
             if ended.level != Level::Full {
                 self.marks.sampled_until = self.marks.sampled_until.max(ended.time_ms + 1);
                 self.marks.sampled_before_loss =
