@@ -368,7 +368,7 @@ def simulations() -> Iterator[Step]:
         "full": "--full --seeds 1..5",
         "short": "--seeds 1..41 --seconds 5",
         "clusters": "--scenario clusters --seed 3 --seconds 8",
-        "losses": "--scenario losses --seed 1 --seconds 6",
+        "losses": "--scenario losses --seed 1 --seconds 8",
         "sinks": "--scenario sinks --seeds 5..9 --seconds 5",
         "checkpoints": "--scenario checkpoints --seeds 9..12 --seconds 30",
         "crash-in-checkpoints": "--scenario crash-in-checkpoints --seed 1",

@@ -165,9 +165,10 @@ fn shorten_all(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     if operator.backups.is_some() {
         return Ok(());
     }
+    // An entry in flight would be committed while the machines are not observed.
+    operator.world.faults.is_paused = true;
     operator.pause_clients()?;
     let world = &mut *operator.world;
-    world.faults.is_paused = true;
     (0..BROKER_COUNT).for_each(|host| switch_off(world, host));
     let volumes = Volume::copy_all(world);
     world.hosts.iter_mut().for_each(|host| host.is_unobserved = true);
