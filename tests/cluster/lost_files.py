@@ -101,6 +101,44 @@ def no_intact_replica():
         expect(not any(first.is_active(key) for key in lost), "the instances were in the lost segment")
 
 
+@suite.check("a discarded log of partition 1 does not delete a later topic of the same name")
+def discarded_catalog():
+    with Cluster(partitions=1) as cluster:
+        first, second, survivor = cluster.brokers
+        partition, old = second.data_dir / "partitions/1", cluster.directory / "old"
+        first.deploy(WAITING)
+        cluster.wait_until_healthy()
+        survivor.kill()
+        retry(OUTAGE, first.deploy, WAITING)
+        first.run("topic", "create", "orders")
+        first.run("topic", "delete", "orders", "--yes", "--force")
+        eventually("the deletion", lambda: second.log_lines("moved the files of a deleted topic"))
+        second.stop()
+        first.kill()
+        partition.rename(old)
+        for broker in (first, second):
+            shutil.rmtree(broker.data_dir)
+            broker.flags = [*broker.flags, "--join"]
+        tidemill("cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes")
+        cluster.start()
+        survivor.run("status", "--wait", TIMEOUT_SECONDS)
+        survivor.run("topic", "create", "orders")
+        retry(OUTAGE, survivor.deploy, WAITING, topic="orders")
+        key = retry(OUTAGE, survivor.create, "p", topic="orders")
+        survivor.run("status", "--wait", TIMEOUT_SECONDS)
+        # This is the state of a broker that has replaced its catalog, and has restarted before it moved its log aside.
+        second.stop()
+        shutil.rmtree(partition)
+        old.rename(partition)
+        second.start()
+        same(list(second.data_dir.glob("deleted/*")), [])
+        survivor.run("status", "--wait", TIMEOUT_SECONDS)
+        cluster.transfer(1, second)
+        survivor.run("status", "--wait", TIMEOUT_SECONDS)
+        same([path for broker in cluster.brokers for path in broker.data_dir.glob("deleted/*")], [])
+        expect(retry(OUTAGE, survivor.is_active, key), "the instance is lost")
+
+
 @suite.check("a single broker refuses a partition 1 that is older than its topics")
 def old_catalog():
     with Broker(partitions=1, standalone=True) as broker:

@@ -211,6 +211,13 @@ impl Catalog {
         locked(&self.known).term
     }
 
+    /// Whether the cluster may have discarded a log that ends in this term. Its rows would pass for those of the later
+    /// term that is already known, so they must wait until the log has an entry of that one.
+    pub fn may_have_discarded(&self, last_term: u64) -> bool {
+        let term = self.term();
+        last_term < term && term != crate::bootstrap::BootstrapRecord::ISOLATED_TERM
+    }
+
     /// Sets the term of the rows from the data directory.
     pub fn set_stored_term(&self, term: u64) {
         locked(&self.known).term = term;

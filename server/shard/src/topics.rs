@@ -316,6 +316,9 @@ impl BrokerShard {
         watch.uncommitted.take_if(|copy| copy.term != term);
         let is_serving = partition.unavailable().is_none();
         while revision != watch.published || is_serving && watch.served_term != term {
+            if view.catalog().may_have_discarded(partition.journal().last_term().get()) {
+                return;
+            }
             watch.uncommitted.get_or_insert_with(|| CatalogCopy {
                 revision,
                 term,

@@ -49,8 +49,9 @@ impl Findings<'_> {
     /// The evidence that the log of a member was once longer.
     pub(super) fn loss(self) -> Option<String> {
         let (StoredState { committed, status, .. }, last) = (self.known(), self.last());
-        if last > Index::ZERO && self.last_term < self.committed_term && status.state != ReplicaState::Forced
-        {
+        // The broker may have stored a term just before the first entry of that term became durable.
+        let term = self.last_term.max(self.known().state.term.get());
+        if last > Index::ZERO && term < self.committed_term && status.state != ReplicaState::Forced {
             Some(format!(
                 "it ends in term {}, but this broker has topics from term {}",
                 self.last_term, self.committed_term
