@@ -48,7 +48,7 @@ impl AccessFile {
     pub(crate) fn check_administrators(&self, methods: LoginMethods) -> Result<(), AccessError> {
         let before = Directory::of(self.before.clone()).map_err(AccessError::Invalid)?;
         let before = administrators(&before, methods);
-        if before.is_empty() || !before.is_disjoint(&administrators(&self.validate()?, methods)) {
+        if before.is_empty() || !before.is_disjoint(&administrators(&*self.validate()?, methods)) {
             return Ok(());
         }
         let message = "This change would remove the last administrator. First give another user a role with the \

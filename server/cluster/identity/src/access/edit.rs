@@ -6,6 +6,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, Table, TableLike, value};
 
@@ -40,8 +41,8 @@ pub struct AccessFile {
     document: DocumentMut,
     /// The entries before the changes.
     pub(crate) before: Document,
-    /// The text that was parsed last, and its entries. A change is validated several times, and parsing dominates its cost.
-    parsed: RefCell<(String, Document)>,
+    /// The text that was parsed last, and its directory. A change is validated several times.
+    parsed: RefCell<Option<(String, Arc<Directory>)>>,
     /// Excludes other editors of the file.
     _lock: Option<File>,
 }
@@ -61,9 +62,15 @@ impl AccessFile {
             Err(AccessError::File { source, .. }) if source.kind() == ErrorKind::NotFound => String::new(),
             read => read?,
         };
-        let before = check(&path, &text, || Document::parse(&path, &text))?.file().clone();
+        let directory = check(&path, &text)?;
         let document = text.parse::<DocumentMut>().map_err(|error| content_error(&path, error.message()))?;
-        Ok(Self { path, document, parsed: RefCell::new((text, before.clone())), before, _lock: Some(dir) })
+        Ok(Self {
+            path,
+            document,
+            before: directory.file().clone(),
+            parsed: RefCell::new(Some((text, Arc::new(directory)))),
+            _lock: Some(dir),
+        })
     }
 
     /// An editor without a file. Its result is read with [`Self::validate`].
@@ -83,18 +90,14 @@ impl AccessFile {
     ///
     /// # Errors
     /// The first invalid entry.
-    pub fn validate(&self) -> Result<Directory, AccessError> {
-        self.validate_text(&self.document.to_string())
-    }
-
-    fn validate_text(&self, text: &str) -> Result<Directory, AccessError> {
-        check(&self.path, text, || {
-            let mut parsed = self.parsed.borrow_mut();
-            if parsed.0 != text {
-                *parsed = (text.to_owned(), Document::parse(&self.path, text)?);
-            }
-            Ok(parsed.1.clone())
-        })
+    pub fn validate(&self) -> Result<Arc<Directory>, AccessError> {
+        let text = self.document.to_string();
+        let directory = match self.parsed.take() {
+            Some((parsed, directory)) if parsed == text => directory,
+            _ => Arc::new(check(&self.path, &text)?),
+        };
+        self.parsed.replace(Some((text, Arc::clone(&directory))));
+        Ok(directory)
     }
 
     /// Adds a user.
@@ -414,8 +417,8 @@ impl AccessFile {
     /// The new contents are invalid or cannot be written. The old file is then unchanged.
     pub fn save(mut self) -> Result<(), AccessError> {
         self.prevent_default_tenant()?;
+        self.validate()?;
         let text = self.document.to_string();
-        self.validate_text(&text)?;
         let failed = |source| AccessError::File { path: self.path.clone(), source };
         let mut name = self.path.file_name().unwrap_or_default().to_owned();
         name.push(format!(".{}.new", std::process::id()));
@@ -458,15 +461,11 @@ fn parent_dir(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn check(
-    path: &Path,
-    text: &str,
-    parse: impl FnOnce() -> Result<Document, AccessError>,
-) -> Result<Directory, AccessError> {
+fn check(path: &Path, text: &str) -> Result<Directory, AccessError> {
     if text.len() as u64 > ACCESS_FILE_BYTES_MAX {
         return Err(content_error(path, &format!("it would be larger than {ACCESS_FILE_BYTES_MAX} bytes")));
     }
-    Directory::of(parse()?).map_err(|message| content_error(path, &message))
+    Directory::of(Document::parse(path, text)?).map_err(|message| content_error(path, &message))
 }
 
 pub(super) fn content_error(path: &Path, message: &str) -> AccessError {

@@ -8,6 +8,7 @@
 //! The functions append a note for the log to `ignored` for each part of the file that has no effect.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -64,7 +65,7 @@ fn edit_row(row: &mut Row, base: Option<&Fields>, new: &Fields) {
         return;
     }
     let edited: BTreeSet<&String> = old.keys().chain(new.keys()).filter(|field| is_edited(field)).collect();
-    for target in [&mut row.current, &mut row.imported].into_iter().flatten() {
+    for target in [&mut row.current, &mut row.imported].into_iter().flatten().map(Arc::make_mut) {
         for &field in &edited {
             let merged = edit_value(target.remove(field), [&old, &seen, new].map(|fields| fields.get(field)));
             target.extend(merged.map(|value| (field.clone(), value)));
@@ -95,16 +96,11 @@ pub(super) fn unassign_missing_roles(rows: &mut Rows, ignored: &mut Vec<String>)
     let existing = rows.iter().filter(|(_, row)| row.current.is_some());
     let defined: BTreeSet<String> =
         existing.filter_map(|(name, _)| name.strip_prefix(ROLES).map(str::to_owned)).collect();
+    let exists =
+        |role: &Value| role.as_str().is_some_and(|role| built_in(role).is_some() || defined.contains(role));
     for (name, row) in rows {
-        let Some(Value::Array(roles)) = row.current.as_mut().and_then(|it| it.get_mut("roles")) else {
-            continue;
-        };
-        roles.retain(|role| {
-            let exists = role.as_str().is_some_and(|role| built_in(role).is_some() || defined.contains(role));
-            if !exists {
-                ignored.push(format!("{name} cannot have the role {role}, which was deleted"));
-            }
-            exists
-        });
+        for role in row.unassign_roles(|role| !exists(role)) {
+            ignored.push(format!("{name} cannot have the role {role}, which was deleted"));
+        }
     }
 }

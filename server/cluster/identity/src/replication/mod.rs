@@ -110,7 +110,10 @@ fn edited_rows(
 }
 
 /// Refuses a directory that release 0.3 could not read while a rollback is possible.
-fn check_upgrade(store: &dyn Store, directory: impl FnOnce() -> Option<Directory>) -> Result<(), StoreError> {
+fn check_upgrade(
+    store: &dyn Store,
+    directory: impl FnOnce() -> Option<Arc<Directory>>,
+) -> Result<(), StoreError> {
     match !store.knows_narrow_permissions() && directory().is_some_and(|it| it.uses_narrow_permissions()) {
         true => Err(StoreError::Rejected(UPGRADE_UNFINISHED.to_owned())),
         false => Ok(()),
@@ -218,8 +221,7 @@ impl Replicator {
                 return Ok(());
             }
             let install = move |sources: &Sources| {
-                let mut snapshot = Snapshot { revision, digest, rows: start.rows.clone() };
-                snapshot.rows.extend(rows);
+                let snapshot = start.with_rows(revision, digest, rows);
                 snapshot.is_intact().then(|| sources.install(snapshot, None))
             };
             if self.blocking(install).await.is_some() {
@@ -286,7 +288,7 @@ impl Replicator {
         merged_file: Option<Arc<Entries>>,
     ) -> Result<(), StoreError> {
         check_upgrade(&*self.store, || {
-            result.parse().and_then(|rows| Directory::of(document_of(&rows)?)).ok()
+            result.parse().and_then(|rows| Directory::of(document_of(&rows)?)).ok().map(Arc::new)
         })?;
         for write in writes {
             self.store.write(write).await?;

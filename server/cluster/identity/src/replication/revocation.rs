@@ -3,6 +3,8 @@
 //! A caller has the default tenant if no list of tenants applies to it. Every change of the rows therefore passes
 //! through [`prevent_default_tenant`], which leaves an empty list in place of the last one that was removed.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 
 use super::rows::{Fields, ROLES, Row, Rows, document_of, entries_of};
@@ -27,10 +29,8 @@ fn has_tenant_list(rows: &Rows, entry: &Fields) -> bool {
 
 /// The fields that decide to which tokens an entry applies, besides its name.
 fn selector(entry: &Fields) -> Fields {
-    ["claim", "value"]
-        .into_iter()
-        .filter_map(|field| Some((field.to_owned(), entry.get(field)?.clone())))
-        .collect()
+    let fields = ["claim", "value"].into_iter();
+    Arc::new(fields.filter_map(|field| Some((field.to_owned(), entry.get(field)?.clone()))).collect())
 }
 
 /// Completes a change from `before` to `after`.
@@ -51,7 +51,7 @@ pub(super) fn prevent_default_tenant(before: &Rows, after: &mut Rows) {
             row.former.truncate(FORMER_COUNT_MAX);
         }
         if let Some(new) = row.current.as_mut().filter(|_| needs_list) {
-            new.insert("tenants".to_owned(), Value::Array(Vec::new()));
+            Arc::make_mut(new).insert("tenants".to_owned(), Value::Array(Vec::new()));
         }
     }
     // A re-created entry replaces the record of its deletion.
@@ -82,9 +82,7 @@ pub(super) fn prevent_built_in_clerk(before: &Rows, after: &mut Rows) {
     let is_defined =
         |rows: &Rows| rows.get(&format!("{ROLES}{CLERK}")).is_some_and(|row| row.current.is_some());
     if is_defined(before) && !is_defined(after) {
-        let lists =
-            after.values_mut().filter_map(|row| row.current.as_mut()?.get_mut("roles")?.as_array_mut());
-        lists.for_each(|roles| roles.retain(|role| role != CLERK));
+        after.values_mut().for_each(|row| drop(row.unassign_roles(|role| role == CLERK)));
     }
 }
 

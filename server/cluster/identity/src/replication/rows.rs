@@ -1,12 +1,14 @@
 //! The stored form of the directory: one JSON row per user, group, role, tenant or claim rule.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::value::MapDeserializer;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, from_value};
+use serde_json::Value;
 
 use super::store::Write;
 use crate::access::Document;
@@ -19,8 +21,8 @@ const TOMBSTONE_COUNT_MAX: usize = 10_000;
 /// The prefix of the row names of roles.
 pub(super) const ROLES: &str = "roles/";
 
-/// The fields of an entry, named as in the users file. Unset fields are omitted.
-pub(super) type Fields = BTreeMap<String, Value>;
+/// The fields of an entry, named as in the users file. Unset fields are omitted. Versions of the directory share them.
+pub(super) type Fields = Arc<BTreeMap<String, Value>>;
 /// Entries by row name, such as `users/ann`.
 pub(super) type Entries = BTreeMap<String, Fields>;
 pub(super) type Rows = BTreeMap<String, Row>;
@@ -43,10 +45,25 @@ pub(super) struct Row {
     pub(super) former: Vec<Fields>,
 }
 
+impl Row {
+    /// Removes the matching roles from the entry that is in effect, and returns them.
+    pub(super) fn unassign_roles(&mut self, is_removed: impl Fn(&Value) -> bool) -> Vec<Value> {
+        let has_some = |it: &&mut Fields| {
+            it.get("roles").and_then(Value::as_array).is_some_and(|it| it.iter().any(&is_removed))
+        };
+        let roles = self
+            .current
+            .as_mut()
+            .filter(has_some)
+            .and_then(|it| Arc::make_mut(it).get_mut("roles")?.as_array_mut());
+        roles.map(|roles| roles.extract_if(.., |role| is_removed(role)).collect()).unwrap_or_default()
+    }
+}
+
 pub(super) fn entries_of(document: &Document) -> Entries {
     fn fields(entry: &impl Serialize) -> Fields {
         let Ok(Value::Object(all)) = serde_json::to_value(entry) else { unreachable!("entries are structs") };
-        all.into_iter().filter(|(_, value)| !value.is_null()).collect()
+        Arc::new(all.into_iter().filter(|(_, value)| !value.is_null()).collect())
     }
     let Document { users, groups, roles, claims, tenants, removed: _, requires_assigned_tenants: _ } =
         document;
@@ -77,13 +94,22 @@ pub(super) fn document_of(rows: &Rows) -> Result<Document, String> {
                 _ => all.removed.claims.push((text("claim"), text("value"))),
             }
         }
-        let Some(fields) = row.current.clone().map(Value::from_iter) else { continue };
+        let Some(fields) = &row.current else { continue };
+        let fields = MapDeserializer::new(fields.iter().map(|(name, value)| (name.as_str(), value)));
         let added = match row_name.split_once('/').map(|(section, name)| (section, name.to_owned())) {
-            Some(("users", name)) => from_value(fields).map(|it| drop(all.users.insert(name, it))),
-            Some(("groups", name)) => from_value(fields).map(|it| drop(all.groups.insert(name, it))),
-            Some(("roles", name)) => from_value(fields).map(|it| drop(all.roles.insert(name, it))),
-            Some(("tenants", name)) => from_value(fields).map(|it| drop(all.tenants.insert(name, it))),
-            Some(("claims", _)) => from_value(fields).map(|it| all.claims.push(it)),
+            Some(("users", name)) => {
+                Deserialize::deserialize(fields).map(|it| drop(all.users.insert(name, it)))
+            }
+            Some(("groups", name)) => {
+                Deserialize::deserialize(fields).map(|it| drop(all.groups.insert(name, it)))
+            }
+            Some(("roles", name)) => {
+                Deserialize::deserialize(fields).map(|it| drop(all.roles.insert(name, it)))
+            }
+            Some(("tenants", name)) => {
+                Deserialize::deserialize(fields).map(|it| drop(all.tenants.insert(name, it)))
+            }
+            Some(("claims", _)) => Deserialize::deserialize(fields).map(|it| all.claims.push(it)),
             _ => return Err(malformed(row_name)),
         };
         added.map_err(|_| malformed(row_name))?;
@@ -97,14 +123,23 @@ fn malformed(row_name: &str) -> String {
 }
 
 /// The stored directory at one revision.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Snapshot {
     pub(super) revision: i64,
     pub(super) digest: String,
-    pub(super) rows: BTreeMap<String, String>,
+    rows: BTreeMap<String, String>,
+    #[serde(skip)]
+    parsed: OnceLock<Result<Rows, String>>,
 }
 
 impl Snapshot {
+    /// A later revision, in which these rows are new or replaced.
+    pub(super) fn with_rows(&self, revision: i64, digest: String, newer: Vec<(String, String)>) -> Self {
+        let mut rows = self.rows.clone();
+        rows.extend(newer);
+        Self { revision, digest, rows, parsed: OnceLock::new() }
+    }
+
     /// Whether the rows match the digest.
     pub(super) fn is_intact(&self) -> bool {
         self.digest == self.compute_digest()
@@ -122,11 +157,15 @@ impl Snapshot {
         STANDARD.encode(context.finish())
     }
 
-    pub(super) fn parse(&self) -> Result<Rows, String> {
+    fn parsed(&self) -> &Result<Rows, String> {
         let parse = |(name, content): (&String, &String)| {
             Ok((name.clone(), serde_json::from_str(content).map_err(|_| malformed(name))?))
         };
-        self.rows.iter().map(parse).collect()
+        self.parsed.get_or_init(|| self.rows.iter().map(parse).collect())
+    }
+
+    pub(super) fn parse(&self) -> Result<Rows, String> {
+        self.parsed().clone()
     }
 
     /// Returns the writes that turn this snapshot into `target`, and the resulting snapshot.
@@ -135,16 +174,17 @@ impl Snapshot {
         for name in update_tombstones(&mut target, self.revision) {
             changes.push((2, name, String::new()));
         }
-        for (name, row) in target {
-            let content = serde_json::to_string(&row).expect("rows are JSON");
-            if self.rows.get(&name) != Some(&content) {
-                // Roles first and deletions last, so that no write leaves a reference to a missing role.
-                let phase = if row.current.is_none() { 2 } else { u8::from(!name.starts_with(ROLES)) };
-                changes.push((phase, name, content));
-            }
+        let before = self.parsed().as_ref().ok();
+        for (name, row) in
+            target.iter().filter(|(name, row)| before.and_then(|it| it.get(*name)) != Some(row))
+        {
+            // Roles first and deletions last, so that no write leaves a reference to a missing role.
+            let phase = if row.current.is_none() { 2 } else { u8::from(!name.starts_with(ROLES)) };
+            changes.push((phase, name.clone(), serde_json::to_string(row).expect("rows are JSON")));
         }
         changes.sort_unstable();
-        let (mut writes, mut next, mut changes) = (Vec::new(), self.clone(), changes.into_iter().peekable());
+        let (mut writes, mut changes) = (Vec::new(), changes.into_iter().peekable());
+        let mut next = self.with_rows(self.revision, self.digest.clone(), Vec::new());
         while changes.peek().is_some() {
             let (expected_revision, expected_digest) = (next.revision, next.digest.clone());
             let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -159,7 +199,7 @@ impl Snapshot {
             (next.revision, next.digest) = (next.revision + rows.len() as i64, next.compute_digest());
             writes.push(Write { expected_revision, expected_digest, digest: next.digest.clone(), rows });
         }
-        (writes, next)
+        (writes, Self { parsed: Ok(target).into(), ..next })
     }
 }
 

@@ -318,7 +318,7 @@ fn find(directory: &Directory, principal: &Principal, key: &str) -> Result<Autho
 
 /// A caller who may remove authorizations can see all of them.
 fn remove(file: &mut AccessFile, key: &str) -> Result<(), AccessError> {
-    let authorization = find(&file.validate()?, &Principal::unrestricted(), key)?;
+    let authorization = find(&*file.validate()?, &Principal::unrestricted(), key)?;
     let mut permissions = file.permissions(&authorization.role)?;
     let removed: Vec<String> = authorization.in_file().collect();
     permissions.retain(|permission| !removed.contains(permission));
