@@ -27,11 +27,11 @@ def measure(command: list[Any], rounds: int, environment: dict[str, str] | None 
     for _ in range(rounds):
         with tempfile.TemporaryFile() as out:
             start = time.monotonic()
-            process = subprocess.Popen([*map(str, command), "--json"], stdout=out, stderr=subprocess.DEVNULL, env=environment)
+            process = subprocess.Popen([*map(str, command), "--output=json"], stdout=out, stderr=subprocess.DEVNULL, env=environment)
             peak = max(peak, os.wait4(process.pid, 0)[2].ru_maxrss >> 10)
             times.append(time.monotonic() - start)
             out.seek(0)
-            result = json.load(out)
+            result = json.load(out)["data"]
     return statistics.median(times), peak, result
 
 

@@ -127,6 +127,8 @@ def measured(command: Sequence[object], timeout: float = 600, attempts: int = 1,
             raise Failed(f"{name}: no end in {timeout:.0f} s") from None
         busy, whole = (after - start for after, start in zip(processor_seconds(), before))
         lines = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
+        # Tidemill prints envelopes.
+        lines = [result for line in lines if (result := line.get("data", line))]
         if done.returncode or not lines:
             said = done.stderr.strip()[-800:]
             if not lines and not left:
@@ -174,7 +176,7 @@ def cpu_us_each(result: Result) -> float | None:
 
 
 def figures(operations: str) -> list[Figure]:
-    """Those of all loads: reports have the keys of `tidemill load --json`, and how many operations were started."""
+    """Those of all loads: reports have the keys in the data of `tidemill load --output json`, and how many operations were started."""
     return [
         Figure(f"{operations}/s", lambda result: result["completed_per_s"], more_is_better=True),
         # Without any operation in time there is no latency, and some report 0.

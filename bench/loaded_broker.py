@@ -31,7 +31,7 @@ class Loaded(System):
 
     def under_load(self, tool: str | pathlib.Path, *flags: object) -> Result:
         """The report of the load generator, with the CPU time and memory of the brokers."""
-        command = [tool, "load", "--address", self.address, "--json", "--quiet", *flags]
+        command = [tool, "load", "--address", self.address, "--output=json", "--quiet", *flags]
         result = self.accounted(lambda: measured(command, environment=self.environment)[-1])
         return {**result, "started": result["ledger"]["acknowledged"]}
 

@@ -45,10 +45,10 @@ def measure(binary: pathlib.Path, directory: pathlib.Path, worker: str, cores: i
         # The generators complete each other's jobs. Those held by one that exits must time out soon.
         command = [*pinned(client_cpus), binary, "load", "--address", broker.grpc, "--workload", "order",
                    *order_costs.Case("", worker, 4).load_flags(broker), "--concurrency", IN_FLIGHT_PER_GENERATOR,
-                   "--warmup", seconds / 2, "--duration", seconds, "--job-timeout", 5, "--json", "--quiet"]
+                   "--warmup", seconds / 2, "--duration", seconds, "--job-timeout", 5, "--output=json", "--quiet"]
         cpu_before = broker.cpu_seconds()
         with ThreadPoolExecutor(generators) as pool:
-            reports = list(pool.map(lambda _: json.loads(subprocess.check_output(list(map(str, command)))), range(generators)))
+            reports = list(pool.map(lambda _: json.loads(subprocess.check_output(list(map(str, command))))["data"], range(generators)))
         order_costs.wait_for_history(broker)
         cpu = broker.cpu_seconds() - cpu_before
     if not all(report["ledger"]["exactly_once"] for report in reports):

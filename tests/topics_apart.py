@@ -22,14 +22,14 @@ from tests.harness import TARGET, Broker
 
 def load(broker, topic, core, *arguments):
     pin = (lambda: os.sched_setaffinity(0, {core})) if core is not None else None
-    return broker.spawn("load", "--topic", topic, "--json", "--quiet", *arguments, preexec_fn=pin)
+    return broker.spawn("load", "--topic", topic, "--output=json", "--quiet", *arguments, preexec_fn=pin)
 
 
 def finish(process):
     out, errors = process.communicate(timeout=300)
     if process.returncode:
         raise SystemExit(f"the load failed: {errors}")
-    return json.loads(out)
+    return json.loads(out)["data"]
 
 
 def steady(broker, options, core):

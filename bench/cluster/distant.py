@@ -91,7 +91,7 @@ def run(cluster, options):
     # Not measured: deployment, connections, and a warm-up of all partitions.
     addresses = ",".join(broker.grpc for broker in cluster.brokers)
     base = [options.tidemill, "load", "--address", addresses, "--connections", cluster.size, "--workers", cluster.size,
-            "--mode", "open", "--rate", options.rate, "--concurrency", 8192, "--request-timeout", 30, "--json",
+            "--mode", "open", "--rate", options.rate, "--concurrency", 8192, "--request-timeout", 30, "--output=json",
             "--quiet"]
     measuring.measured(argparse.Namespace(prefix=""), [*base, "--duration", 5, "--warmup", 5])
     rebalance(cluster)

@@ -352,7 +352,7 @@ def run(name: str, in_flight: int, options: argparse.Namespace) -> Result:
         request = WORKLOADS[name](client)
         client.statuses.clear()
         arguments = ["--mode", "open", "--rate", options.rate, "--duration", options.seconds, "--warmup", WARMUP_SECONDS]
-        load = threads.submit(lambda: leader.run("load", *arguments, "--json", "--quiet", check=False))
+        load = threads.submit(lambda: leader.run("load", *arguments, "--output=json", "--quiet", check=False))
         time.sleep(WARMUP_SECONDS)
         numbers, deadline = itertools.count(), time.monotonic() + options.seconds
         count_max = in_flight if name in ENDLESS else float("inf")
@@ -365,7 +365,7 @@ def run(name: str, in_flight: int, options: argparse.Namespace) -> Result:
         done: subprocess.CompletedProcess[str] = load.result()
         if not done.stdout:
             raise RuntimeError(f"tidemill load failed: {done.stderr}")
-        report = json.loads(done.stdout)
+        report = json.loads(done.stdout)["data"]
         errors = dict(report["ledger"]["errors"])
         if report["ledger"]["incomplete"]:
             errors["incomplete"] = report["ledger"]["incomplete"]

@@ -52,11 +52,16 @@ class Ours(in_turn.System):
         *brokers, client = (broker.membership["--peer-addr"] for broker in self.cluster.brokers)
         command = [self.options.tidemill, "bench", "replicated", "--contact-points", ",".join(brokers), "--peer-addr",
                    client, "--directory", folder, "--bytes", self.options.bytes, "--record", self.options.record,
-                   "--in-flight", in_flight, "--seconds", seconds, "--warmup", warmup, *more]
-        return measuring.measured(self.options, command, attempts=3)[-1]
+                   "--in-flight", in_flight, "--seconds", seconds, "--warmup", warmup, "--output=json", *more]
+        report = measuring.measured(self.options, command, attempts=3)[-1]
+        appends, *floor = report["rows"]
+        latencies = {f"{name}_us": appends["latency_us"][name] for name in ("p50", "p99")}
+        if floor:
+            latencies["floor_p50_us"] = floor[0]["latency_us"]["p50"]
+        return {**report["counts"][0], **latencies, "records_per_s": appends["per_second"], "machine_busy": report["machine_busy"]}
 
     def load(self, _mode, in_flight, warmup, seconds, *more):
-        """A report with the keys of `tidemill load --json`."""
+        """A report with the keys in the data of `tidemill load --output json`."""
         line = self.accounted(lambda: self.append(in_flight, warmup, seconds, *more))
         latency = {"p50": line["p50_us"] / 1000, "p99": line["p99_us"] / 1000}
         # It does not tell how many records the warm-up had.

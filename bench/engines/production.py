@@ -42,7 +42,7 @@ def create_backlog(system: Any, count: int) -> None:
     if isinstance(system, systems.TidemillOrders):
         flags = ["--create-only", "--worker-mode", "none", "--count", count, "--warmup", 0, "--duration", 600]
         # The command fails because no instance completes.
-        report = json.loads(system.brokers[0].run("load", "--json", "--quiet", *flags, check=False).stdout)
+        report = json.loads(system.brokers[0].run("load", "--output=json", "--quiet", *flags, check=False).stdout)["data"]
         if report["ledger"]["acknowledged"] < count:
             raise SystemExit(f"the backlog is incomplete: {report['ledger']}")
     else:

@@ -258,8 +258,7 @@ fn show(backups: &[Overview]) {
     if json::is_requested() {
         let span = |(from_ms, to_ms)| json!({"fromMs": from_ms, "toMs": to_ms});
         let moments: Vec<Value> = moments(backups).into_iter().map(span).collect();
-        let data = json!({"items": backups, "recoveryWindows": moments});
-        return json::print_either(data, json!({"backups": backups, "moments": moments}));
+        return json::print(json!({"items": backups, "recoveryWindows": moments}));
     }
     let state = |backup: &Overview| match &backup.state {
         State::Failed(reason) => format!("failed: {reason}"),
@@ -447,7 +446,7 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
     } else {
         arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
     }
-    match json::is_envelope() {
+    match json::is_requested() {
         true => json::print(json!({"id": id})),
         false if listed.is_some_and(|all| all.iter().all(|it| it.id != id)) => {
             output::note(&format!("there is no backup {id}"))

@@ -108,6 +108,6 @@ fn change(
 ) -> Result<(), CliError> {
     connection.post_command(&format!("/v2/batch-operations/{key}/{what}"), request)?;
     let text = format!("{done} batch operation {key}");
-    output::text_or_either(&text, json!({"batchOperationKey": key}), json!({}));
+    output::text_or_json(&text, json!({"batchOperationKey": key}));
     Ok(())
 }

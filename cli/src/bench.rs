@@ -36,7 +36,6 @@ Result columns:
 
 Other result formats:
   --output json   The report in the standard JSON envelope
-  --json          The report as a plain JSON object
   --page FILE     An HTML page with charts
 
 Benchmarks that need brokers start them on the loopback interface. Temporary data is written

@@ -85,7 +85,7 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
     let count = plan.items_count;
     if options.dry_run || count == 0 {
         connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
-        match json::is_envelope() {
+        match json::is_requested() {
             true => json::print(without_operation(plan)),
             false => show(plan, things),
         }
@@ -96,7 +96,7 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
         if !is_agreed(&format!("{verb} {count} {things}? [y/N] ")) {
             connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
             output::note("nothing was changed");
-            if json::is_envelope() {
+            if json::is_requested() {
                 json::print(without_operation(plan));
             }
             return Ok(());
@@ -126,9 +126,6 @@ fn without_operation(plan: &Plan) -> Value {
 }
 
 fn show(plan: &Plan, things: &str) {
-    if json::is_legacy() {
-        return json::print(json!(plan));
-    }
     output::table_of!(&plan.groups, |it| "COUNT": it.items_count, "PROCESS": it.process_definition_id, "ELEMENT": it.element_id,
         "ERROR": it.error_type, "MESSAGE": it.error_message_pattern);
     let keys = Vec::from_iter(plan.examples.iter().take(5).map(|example| output::cell(&example.item_key)));

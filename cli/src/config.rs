@@ -5,7 +5,6 @@ use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::Value;
 use tidemill_api::operations::{SettingChange, SettingsReport};
 
 use super::connection::{Connection, in_query};
@@ -79,14 +78,8 @@ fn change(
         }
     };
     let may_ask = !yes && std::io::stdin().is_terminal();
-    // A broker of release 0.4 would make the change instead of previewing it.
-    let has_preview =
-        (dry_run || may_ask) && connection.get_json::<Value>("/config")?.get("deletes").is_some();
-    if !has_preview {
-        return match dry_run {
-            true => Err(CliError::other("this broker runs a release that does not support --dry-run")),
-            false => request(false, yes),
-        };
+    if !dry_run && !may_ask {
+        return request(false, yes);
     }
     let preview = request(true, false)?;
     match preview.body.deletes.as_deref() {

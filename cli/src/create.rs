@@ -65,7 +65,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             output::line(&variables);
         }
         Made::GoesOn(key, code, why) => {
-            arguments.print(&json::keyed(json!({"processInstanceKey": key})));
+            arguments.print(&json!({"processInstanceKey": key}));
             let mut text =
                 format!("instance {key} of {} was created, but has no result: {why}", arguments.process);
             // The caller may not have the permission to read the instance.
@@ -107,7 +107,7 @@ impl Arguments {
     fn print(&self, created: &Value) {
         if json::is_requested() {
             let names = [("bpmnProcessId", "processDefinitionId"), ("version", "processDefinitionVersion")];
-            return json::print_either(json::renamed(created.clone(), &names), created.clone());
+            return json::print(json::renamed(created.clone(), &names));
         }
         let columns = [
             ("INSTANCE", "processInstanceKey"),
@@ -145,10 +145,10 @@ async fn create(arguments: &Arguments, request: CreateProcessInstanceRequest) ->
             .await
             .map_err(refused())?
             .into_inner();
-        return Ok(Made::Created(json::keyed(json!({
+        return Ok(Made::Created(json!({
             "processInstanceKey": it.process_instance_key, "bpmnProcessId": it.bpmn_process_id,
             "version": it.version, "processDefinitionKey": it.process_definition_key,
-        }))));
+        })));
     }
     let request = CreateProcessInstanceWithResultRequest {
         request: Some(request),
@@ -163,5 +163,5 @@ async fn create(arguments: &Arguments, request: CreateProcessInstanceRequest) ->
         "processInstanceKey": it.process_instance_key, "bpmnProcessId": it.bpmn_process_id,
         "version": it.version, "processDefinitionKey": it.process_definition_key,
     });
-    Ok(Made::Ended(json::keyed(created), it.variables))
+    Ok(Made::Ended(created, it.variables))
 }

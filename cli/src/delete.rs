@@ -15,7 +15,6 @@ pub enum Verb {
     ///
     /// Running instances of a process definition continue, but no new ones can be created. If you delete the latest version,
     /// the previous version becomes the latest.
-    #[command(visible_alias = "definition")]
     Resource {
         /// Key of the process definition, decision requirements or form, as shown by `tidemill deploy`
         #[arg(value_name = "KEY")]

@@ -58,7 +58,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let address = block_on(connection.grpc_address())?;
     let deployed = deploy_files(&address, connection.topic.as_deref(), &connection.login, &files)?;
     let text = deployed.to_string();
-    output::text_or_either(&text, with_rest_names(deployed.0.clone()), json::keyed(deployed.0));
+    output::text_or_json(&text, with_rest_names(deployed.0));
     Ok(())
 }
 

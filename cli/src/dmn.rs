@@ -62,7 +62,7 @@ fn evaluate(eval: &Eval) -> Result<(), CliError> {
     let mut evaluator = DecisionEvaluator::new();
     let variables = MessagePackMap(&document);
     let outcome = evaluator.evaluate(&program, &eval.decision, &variables, &environment);
-    match json::is_envelope() {
+    match json::is_requested() {
         true => json::print_verbatim(serde_json::from_str(&report(&outcome)).unwrap_or_default()),
         false => output::line(&report(&outcome)),
     }

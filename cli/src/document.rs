@@ -110,7 +110,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
 
 /// Prints references unchanged, because custom properties can have any name.
 fn print_json(data: Value) {
-    if json::is_envelope() { json::print_verbatim(data) } else { output::write_line(&data.to_string()) }
+    if json::is_requested() { json::print_verbatim(data) } else { output::write_line(&data.to_string()) }
 }
 
 /// A query string with the parameters that are set.

@@ -31,8 +31,7 @@ pub fn find(connection: &Connection, key: i64) -> Option<Ended> {
         let request = json!({"filter": {"processInstanceKey": key.to_string()}, "sort": sort, "page": {"limit": LISTED_MAX}});
         connection.post_body(path, &request).ok().map(|page: Page<Value>| page.items)
     };
-    // `--json` has always had the API's truncated values.
-    let query = if json::is_envelope() { "?truncateValues=false" } else { "" };
+    let query = if json::is_requested() { "?truncateValues=false" } else { "" };
     Some(Ended {
         instance: connection.get_json(&format!("/v2/process-instances/{key}")).ok()?,
         elements: list(
@@ -118,9 +117,7 @@ impl Ended {
 /// Prints what [`find`] has found.
 pub fn show(ended: Ended) {
     if json::is_requested() {
-        let mut legacy = ended.instance.clone();
-        ended.lists().into_iter().for_each(|(name, list)| legacy[name] = list.into());
-        return json::print_either(ended.normalized(), legacy);
+        return json::print(ended.normalized());
     }
     let text = |name: &str| output::cell(&ended.instance[name]);
     output::line(&format!(

@@ -8,7 +8,7 @@ use tidemill_record::partition_of_key;
 use tidemill_record::query::response::Incident;
 
 use super::connection::{Connection, STATE_ENTRIES_MAX};
-use super::json::{self, Received};
+use super::json::{self};
 use super::{CliError, output};
 
 /// Command-line options.
@@ -19,7 +19,7 @@ pub struct Arguments {
 }
 
 /// Queries the open incidents of all partitions. This does not need the history.
-pub fn list(connection: &Connection) -> Result<Received<Vec<Incident>>, CliError> {
+pub fn list(connection: &Connection) -> Result<Vec<Incident>, CliError> {
     connection.get_json(&format!("/query/incidents?{}", connection.topic_query()))
 }
 
@@ -37,13 +37,10 @@ pub fn present(key: i64) -> Option<i64> {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let Received { json: legacy, body: incidents } = list(&arguments.connection)?;
+    let incidents = list(&arguments.connection)?;
     if json::is_requested() {
         let items = Value::from_iter(incidents.iter().map(normalized));
-        json::print_either(
-            json!({"items": items, "incompletePartitions": full_partitions(&incidents)}),
-            legacy,
-        );
+        json::print(json!({"items": items, "incompletePartitions": full_partitions(&incidents)}));
     } else {
         output::table_of!(incidents.iter().map(|it| (it.key, it.fields())), |(key, it)| "KEY": key, "TYPE": it.error_type,
             "PROCESS": it.bpmn_process_id, "INSTANCE": present(it.process_instance_key), "ELEMENT": it.element_id,

@@ -7,7 +7,7 @@ use tidemill_record::query::response::{Element, Instance, Variable, Wait};
 use tonic::Code;
 
 use super::connection::Connection;
-use super::json::{self, Received};
+use super::json::{self};
 use super::output::table_of;
 use super::{CliError, ended_instance, incidents, output};
 
@@ -22,7 +22,7 @@ pub struct Arguments {
 }
 
 /// Queries the current state of an instance. Returns `None` if its partition has no active instance with this key.
-pub fn running(connection: &Connection, key: i64) -> Result<Option<Received<Instance>>, CliError> {
+pub fn running(connection: &Connection, key: i64) -> Result<Option<Instance>, CliError> {
     match connection.get_json(&format!("/query/instance/{key}?{}", connection.topic_query())) {
         Ok(instance) => Ok(Some(instance)),
         Err(error) if error.has_reason(tidemill_dispatch::Reason::InstanceNotRunning) => Ok(None),
@@ -44,13 +44,13 @@ fn not_found(key: i64, topic: Option<&str>) -> CliError {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { key, connection } = arguments;
-    let Some(Received { json: legacy, body: instance }) = running(connection, *key)? else {
+    let Some(instance) = running(connection, *key)? else {
         let ended = ended_instance::find(connection, *key);
         ended_instance::show(ended.ok_or_else(|| not_found(*key, connection.topic.as_deref()))?);
         return Ok(());
     };
     if json::is_requested() {
-        json::print_either(normalized(&instance), legacy);
+        json::print(normalized(&instance));
         return Ok(());
     }
     let Instance { bpmn_process_id, version, state, elements, variables, incidents, incomplete, .. } =

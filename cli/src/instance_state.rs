@@ -67,7 +67,7 @@ pub fn cancel(arguments: &Arguments) -> Result<(), CliError> {
             .map_err(|status| refused(status).for_key("process instance", key))
     })?;
     let text = format!("canceled process instance {key}");
-    output::text_or_either(&text, json!({"processInstanceKey": key}), json!({}));
+    output::text_or_json(&text, json!({"processInstanceKey": key}));
     Ok(())
 }
 

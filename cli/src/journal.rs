@@ -38,7 +38,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         inspect.partition,
         inspect.journal.as_deref(),
         |line| {
-            if inspect.records && json::is_envelope() {
+            if inspect.records && json::is_requested() {
                 json::print_record(serde_json::from_str(line).unwrap_or_default());
             } else if inspect.records {
                 output::line(line);

@@ -6,13 +6,13 @@
 //! ```
 //!
 //! A command can fail after it has produced a result, so the envelope is printed only when the command has finished.
-//! `--json` prints the formats of releases 0.1 and 0.2, which differ between commands and must not change.
 
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, ValueEnum};
+use clap::error::{ContextKind, ContextValue};
+use clap::{Arg, ArgMatches, Command, ValueEnum};
 use serde::de::{Deserialize, DeserializeOwned, Deserializer};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tidemill_core::background::locked;
 use tidemill_record::{KEY_TEXT_SUFFIX, is_key_name};
 
@@ -31,8 +31,6 @@ pub enum Format {
     Text,
     /// One JSON object per line, with the fields `ok`, `data` and `error`
     Json,
-    #[value(skip)]
-    LegacyJson,
 }
 
 /// The contents of the final envelope.
@@ -50,34 +48,32 @@ fn pending() -> MutexGuard<'static, Pending> {
     locked(&PENDING)
 }
 
-/// Adds `--output` and `--json` to a command that prints a result.
+/// Adds `--output` to a command that prints a result.
 pub fn with_options(command: Command) -> Command {
     let output = Arg::new("output")
         .long("output")
         .value_name("FORMAT")
         .value_parser(clap::value_parser!(Format))
         .default_value("text")
-        .conflicts_with("json")
         .help("Output format")
         .help_heading(HEADING);
-    let legacy = |argument: Arg| {
-        let help = "Print JSON in the command-specific format of earlier releases. Use `--output json` in new scripts";
-        argument.help(help).long_help(None).hide_short_help(true).help_heading(HEADING)
-    };
-    // `tidemill load` gets its own `--json` from the load generator's options.
-    let has_flag = command.get_arguments().any(|argument| argument.get_id() == "json");
-    match has_flag {
-        true => command.arg(output).mut_arg("json", legacy),
-        false => command.arg(output).arg(legacy(Arg::new("json").long("json").action(ArgAction::SetTrue))),
+    command.arg(output)
+}
+
+/// Makes the error for an unknown `--json` name the right option.
+pub fn with_hint(mut error: clap::Error) -> clap::Error {
+    if matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(name)) if name == "--json") {
+        error.remove(ContextKind::Suggested);
+        error.insert(ContextKind::SuggestedArg, ContextValue::String("--output json".to_owned()));
     }
+    error
 }
 
 impl Format {
-    /// The format that the command line selects. `tidemill sinks` accepts the options before and after its subcommand.
+    /// The format that the command line selects. `tidemill sinks` accepts the option before and after its subcommand.
     pub fn of(matches: &ArgMatches) -> Self {
-        match (matches.try_get_one("json"), matches.try_get_one("output")) {
-            (Ok(Some(true)), _) => Self::LegacyJson,
-            (_, Ok(Some(Self::Json))) => Self::Json,
+        match matches.try_get_one("output") {
+            Ok(Some(Self::Json)) => Self::Json,
             _ => matches.subcommand().map_or(Self::Text, |(_, inner)| Self::of(inner)),
         }
     }
@@ -96,26 +92,13 @@ impl Format {
     }
 }
 
-/// Whether `--output json` or `--json` was given.
-pub fn is_requested() -> bool {
-    is_envelope() || is_legacy()
-}
-
 /// Whether `--output json` was given.
-pub fn is_envelope() -> bool {
+pub fn is_requested() -> bool {
     FORMAT.get() == Some(&Format::Json)
-}
-
-/// Whether `--json` was given.
-pub fn is_legacy() -> bool {
-    FORMAT.get() == Some(&Format::LegacyJson)
 }
 
 /// Prints the result of the command. In an envelope, an array becomes the field `items`.
 pub fn print(result: Value) {
-    if is_legacy() {
-        return output::write_line(&result.to_string());
-    }
     let data = if result.is_array() { json!({"items": result}) } else { result };
     *pending() = Pending::Data(with_string_keys(data));
 }
@@ -123,11 +106,6 @@ pub fn print(result: Value) {
 /// Puts a result without keys into the envelope unchanged, whatever its fields are called.
 pub fn print_verbatim(data: Value) {
     *pending() = Pending::Data(data);
-}
-
-/// Prints a result that has a different form with `--json`.
-pub fn print_either(data: Value, legacy: Value) {
-    print(if is_legacy() { legacy } else { data });
 }
 
 /// Declares that the command prints events instead of one result.
@@ -150,7 +128,7 @@ pub fn print_record(mut record: Value) {
 
 /// Prints the final envelope, if `--output json` was given.
 pub fn finish(error: Option<&CliError>) {
-    if !is_envelope() {
+    if !is_requested() {
         return;
     }
     let data = match (std::mem::replace(&mut *pending(), Pending::Nothing), error) {
@@ -189,25 +167,6 @@ fn key_text(value: Value) -> Value {
         Value::Array(keys) => keys.into_iter().map(key_text).collect(),
         _ if value == -1 || value == "-1" => Value::Null,
         Value::Number(key) => Value::String(key.to_string()),
-        other => other,
-    }
-}
-
-/// Adds a text field next to each key, as `--json` does for programs that read numbers as floating-point values. Add user
-/// data afterwards, because its fields may have the names of keys.
-pub fn keyed(document: Value) -> Value {
-    match document {
-        Value::Array(items) => items.into_iter().map(keyed).collect(),
-        Value::Object(members) => {
-            let mut all = Map::new();
-            for (name, value) in members {
-                let text = value.as_i64().filter(|_| is_key_name(&name)).map(|key| key.to_string());
-                let named = text.map(|text| (format!("{name}{KEY_TEXT_SUFFIX}"), Value::String(text)));
-                all.insert(name, keyed(value));
-                all.extend(named);
-            }
-            Value::Object(all)
-        }
         other => other,
     }
 }
@@ -264,12 +223,6 @@ mod tests {
     use super::*;
 
     const KEY: i64 = 9_007_199_254_740_993;
-
-    #[test]
-    fn the_legacy_format_repeats_keys_as_text() {
-        let document = json!({"version": 1, "processes": [{"processDefinitionKey": KEY}]});
-        assert_eq!(keyed(document)["processes"][0]["processDefinitionKeyText"], "9007199254740993");
-    }
 
     #[test]
     fn keys_become_strings_but_user_data_stays() {

@@ -314,7 +314,7 @@ fn main() -> ExitCode {
         }
     };
     let command = profile::apply(environment::without_empty(help::command()), &profile);
-    let matches = command.try_get_matches().unwrap_or_else(|error| exit_with_usage(&error));
+    let matches = command.try_get_matches().unwrap_or_else(|error| exit_with_usage(&json::with_hint(error)));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit_with_usage(&error));
     Format::of(&matches).select();
     let verb = matches.subcommand_name().expect("there is always a verb");

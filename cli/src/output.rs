@@ -23,19 +23,14 @@ pub fn result(data: Value, text: &str) {
 /// Like [`result`], for several lines.
 pub fn result_lines(data: Value, lines: &[impl AsRef<str>]) {
     match json::is_requested() {
-        true => json::print_either(data.clone(), json::keyed(data)),
+        true => json::print(data),
         false => lines.iter().for_each(|text| line(&escaped(text.as_ref()))),
     }
 }
 
-/// Prints `text`, or `data` if JSON was requested. Unlike [`result`], it neither escapes the text nor repeats the keys.
+/// Prints `text`, or `data` if JSON was requested. Unlike [`result`], it does not escape the text.
 pub fn text_or_json(text: &str, data: Value) {
     if json::is_requested() { json::print(data) } else { line(text) }
-}
-
-/// Like [`text_or_json`], for a result that has a different form with `--json`.
-pub fn text_or_either(text: &str, data: Value, legacy: Value) {
-    text_or_json(text, if json::is_legacy() { legacy } else { data });
 }
 
 /// Prints a line of text, unless JSON was requested.
@@ -47,7 +42,7 @@ pub fn text_only(text: &str) {
 
 /// Prints a line of text. With `--output json` it goes to standard error, because standard output carries only envelopes.
 pub fn line(text: &str) {
-    if json::is_envelope() { note(text) } else { write_line(text) }
+    if json::is_requested() { note(text) } else { write_line(text) }
 }
 
 /// Writes a line to standard output. A closed pipe ends the program silently; other errors are reported.

@@ -17,9 +17,9 @@ pub fn is_shown<T>(list: &[T]) -> bool {
     !json::is_requested() && !list.is_empty()
 }
 
-/// Prints the warnings and the result. The format of `--json` is fixed, so it does not get the warnings.
+/// Prints the warnings and the result.
 pub fn report(plan: &InstancePlan, mut data: Value, text: &str) {
-    if json::is_envelope() {
+    if json::is_requested() {
         data["warnings"] = json!(plan.warnings);
     } else {
         plan.warnings

@@ -67,11 +67,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             "warning: the deleted process '{id}' still has active instances; see --all"
         )));
     }
-    if json::is_legacy() {
-        definitions.into_iter().for_each(json::print);
-        return Ok(());
-    }
-    if json::is_envelope() {
+    if json::is_requested() {
         json::print(definitions.into());
         return Ok(());
     }

@@ -7,7 +7,7 @@ use tidemill_grpc::proto::gateway::PublishMessageRequest;
 use tidemill_model::timer::units::Seconds;
 
 use super::connection::{Connection, block_on, with_hints};
-use super::{CliError, json, output, variables};
+use super::{CliError, output, variables};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -54,8 +54,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let is_unknown = answer.metadata().contains_key(UNKNOWN_NAME_METADATA);
     let key = answer.into_inner().key;
     let text = format!("published message '{}' (key {key})", arguments.name);
-    let legacy = json::keyed(json!({"key": key}));
-    output::text_or_either(&output::escaped(&text), json!({"messageKey": key}), legacy);
+    output::result(json!({"messageKey": key}), &text);
     if is_unknown {
         output::note(&arguments.nobody_waits());
     }

@@ -45,7 +45,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             let record = serde_json::from_str::<Value>(line).unwrap_or_default();
             match record["position"].as_i64() {
                 Some(position) => {
-                    if json::is_envelope() {
+                    if json::is_requested() {
                         json::print_record(record)
                     } else {
                         output::line(line)

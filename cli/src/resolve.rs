@@ -75,7 +75,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     steps.push(format!("resolved incident {key}"));
     let Changes { scope_key, job_key, retries } = changes;
     let data = json!({"incidentKey": key, "jobKey": job_key, "retries": retries, "scopeKey": scope_key});
-    output::text_or_either(&steps.join("\n"), data, json!({}));
+    output::text_or_json(&steps.join("\n"), data);
     Ok(())
 }
 
@@ -86,7 +86,7 @@ fn element_of(connection: &Connection, key: i64) -> Result<i64, CliError> {
     if let Some(element) = key_of(&stored[field!(INCIDENTS, "elementInstanceKey")]).filter(|_| is_active) {
         return Ok(element);
     }
-    let incident = incidents::list(connection)?.body.into_iter().find(|it| it.key == key);
+    let incident = incidents::list(connection)?.into_iter().find(|it| it.key == key);
     incident.map(|it| it.fields().element_instance_key).ok_or_else(|| {
         let message = format!(
             "cannot find an open incident with the key {key}; check the key, or specify where to set the variables with \

@@ -35,8 +35,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         let roles =
             roles.iter().map(|(name, allowance)| json!({"name": name, "permissions": names(allowance)}));
         let all = Permission::ALL.iter().map(|it| json!({"name": it.name(), "meaning": it.meaning()}));
-        let document = json!({"roles": roles.collect::<Vec<_>>(), "permissions": all.collect::<Vec<_>>()});
-        json::print_either(json::renamed(document.clone(), &[("roles", "items")]), document);
+        json::print(json!({"items": roles.collect::<Vec<_>>(), "permissions": all.collect::<Vec<_>>()}));
         return Ok(());
     }
     let roles: Vec<_> =

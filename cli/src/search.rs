@@ -121,7 +121,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let filter = filter(arguments.filter.as_deref(), &arguments.conditions);
     let filter = filter.map_err(CliError::invalid)?;
     let found = find(arguments, &filter)?;
-    show(arguments, &found, &[]);
+    show(arguments, &found);
     let Some(seconds) = arguments.watch else { return Ok(()) };
     let mut last = found;
     loop {
@@ -129,7 +129,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         let found = find(arguments, &filter)?;
         if found != last {
             output::text_only("");
-            show(arguments, &found, &last.items);
+            show(arguments, &found);
             last = found;
         }
     }
@@ -209,18 +209,13 @@ fn limits(coverage: &Coverage) -> impl Iterator<Item = String> + use<> {
     notes.into_iter().flatten()
 }
 
-/// Prints the results as a table, or those that are new or changed as JSON lines.
-fn show(arguments: &Arguments, found: &Found, before: &[Value]) {
+/// Prints the results as a table or as JSON.
+fn show(arguments: &Arguments, found: &Found) {
     let Found { items, total, limits } = found;
     limits.iter().for_each(|limit| output::note(limit));
-    if json::is_envelope() {
+    if json::is_requested() {
         let data = json!({"items": items, "totalItems": total, "warnings": limits});
         return if arguments.watch.is_some() { json::print_event(data) } else { json::print(data) };
-    }
-    if json::is_legacy() {
-        let news = items.iter().filter(|item| !before.contains(item));
-        news.for_each(|item| output::line(&item.to_string()));
-        return;
     }
     arguments.kind.print(items);
     if let Some(total) = total.filter(|total| *total > items.len() as u64) {

@@ -83,7 +83,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 .map(|(name, what)| vec![name.to_owned(), what.to_owned()])
                 .collect();
             let item = |row: &Vec<String>| serde_json::json!({"name": row[0], "description": row[1]});
-            match json::is_envelope() {
+            match json::is_requested() {
                 true => json::print(rows.iter().map(item).collect()),
                 false => output::table(&["SCENARIO", "DESCRIPTION"], &rows),
             }
@@ -155,7 +155,7 @@ fn check_history(path: &std::path::Path, by_completion: bool) -> Result<(), CliE
     let history = tidemill_checks::linear::read(&text).map_err(failed)?;
     let jobs_end = if by_completion { JobsEnd::ByCompletion } else { JobsEnd::ByThemselves };
     let key_count = tidemill_checks::linear::check(&history, jobs_end).map_err(failed)?;
-    match json::is_envelope() {
+    match json::is_requested() {
         true => json::print(serde_json::json!({"operationCount": history.len(), "keyCount": key_count})),
         false => output::line(&format!("{} operations on {key_count} keys are linearizable", history.len())),
     }

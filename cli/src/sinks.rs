@@ -130,7 +130,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(Verb::Remove { name }) => connection.post_json(&format!("/sinks/{}/remove", in_query(name))),
     }?;
     if json::is_requested() {
-        json::print_either(json::renamed(json!(list), &[("sinks", "items")]), json!(list));
+        json::print(json::renamed(json!(list), &[("sinks", "items")]));
         return Ok(());
     }
     output::table_of!(list.all(), |SinkReport { status: it, broker, kind, .. }| "SINK": it.sink, "TYPE": kind,

@@ -153,7 +153,7 @@ fn partitions_of(topic: &TopicSummary) -> String {
 fn list(connection: &Connection) -> Result<(), CliError> {
     let list: TopicList = connection.get_json("/topics")?;
     if json::is_requested() {
-        json::print_either(json!(list.topics), json!(list));
+        json::print(json!(list.topics));
     } else {
         output::table_of!(&list.topics, |it| "TOPIC": it.name, "PARTITIONS": partitions_of(it),
             "REPLICATION FACTOR": it.replication_factor, "TENANT": it.tenant, "PLACEMENT": it.placement);

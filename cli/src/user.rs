@@ -209,7 +209,7 @@ fn list(target: &Target) -> Result<(), CliError> {
         }
     };
     if json::is_requested() {
-        json::print_either(json!(users), json!({ "users": users }));
+        json::print(json!(users));
         return Ok(());
     }
     output::table_of!(&users, |it| "NAME": it.name, "ROLES": it.roles.join(", "), "GROUPS": it.groups.join(", "),

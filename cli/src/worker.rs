@@ -351,16 +351,12 @@ impl Worker<'_> {
                 ("REJECTED", format!("refused: {}", status.message()), Some(status.message()))
             }
         };
-        let mut event = json!({
-            "jobKey": job.key, "processInstanceKey": job.process_instance_key, "elementId": job.element_id,
-            "retries": job.retries, "variables": job.variables, "outcome": word,
-        });
-        if json::is_legacy() {
-            json::print(json::keyed(event));
-        } else if json::is_envelope() {
-            event["variables"] = serde_json::from_str(&job.variables).unwrap_or(Value::Null);
-            (event["outcome"], event["errorMessage"]) = (outcome.into(), message.into());
-            json::print_event(event);
+        if json::is_requested() {
+            let variables = serde_json::from_str(&job.variables).unwrap_or(Value::Null);
+            json::print_event(json!({
+                "jobKey": job.key, "processInstanceKey": job.process_instance_key, "elementId": job.element_id,
+                "retries": job.retries, "variables": variables, "outcome": outcome, "errorMessage": message,
+            }));
         } else {
             let detail = match (report, &response) {
                 (Report::Fail { message }, Ok(())) => message,

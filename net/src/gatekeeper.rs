@@ -3,7 +3,7 @@
 //! After the welcome, each side of a connection sends an *introduction*, and delivers no frame until its [`Gatekeeper`] has
 //! accepted the other one. The sender may repeat it at any time. This crate does not interpret its body.
 //!
-//! Releases up to 0.4 send none, and are not checked. They do not set [`HELLO_INTRODUCES`].
+//! A hub without a gatekeeper is not checked. It does not set [`HELLO_INTRODUCES`].
 
 use std::sync::Arc;
 

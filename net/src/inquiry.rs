@@ -1,4 +1,4 @@
-//! Lets a broker without a node ID or cluster settings request them from a running broker.
+//! Blocking requests of a broker that has not started yet. With an inquiry, it requests a node ID and the cluster's settings.
 //!
 //! An inquiry takes the place of the hello, and has the same length. The listener responds with one frame and closes the
 //! connection. This crate does not interpret either body.
@@ -7,13 +7,18 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use tidemill_core::level::Level;
+
 use crate::frame::{CONTROL_KIND_FIRST, Frame, FrameError, FrameHeader, HEADER_BYTES};
-use crate::hello::HELLO_BYTES;
+use crate::hello::{HELLO_BYTES, Hello, KIND_WELCOME, Welcome};
 use crate::limits::{CONNECT_NS_MAX, INQUIRY_RESPONSE_BYTES_MAX};
 use crate::tls::PeerTls;
 
 const KIND_INQUIRY: u16 = CONTROL_KIND_FIRST + 3;
 const KIND_RESPONSE: u16 = CONTROL_KIND_FIRST + 4;
+
+/// The link number in the hello of [`accepts_earlier_release`]. This release refuses it without an error in its log.
+pub(crate) const PROBE_LINK: u32 = u16::MAX as u32;
 
 /// The body of an inquiry.
 pub type Inquiry = [u8; HELLO_BYTES - HEADER_BYTES];
@@ -44,18 +49,56 @@ pub(crate) fn encode_response(body: &[u8]) -> Vec<u8> {
 /// # Errors
 /// The broker is unreachable, is not trusted, or does not respond. The kind is `InvalidData` if it has sent anything else.
 pub fn inquire(address: SocketAddr, tls: Option<&PeerTls>, inquiry: &Inquiry) -> io::Result<Vec<u8>> {
+    let bytes = call(address, tls, &encode(KIND_INQUIRY, inquiry), KIND_RESPONSE)?;
+    let frame = Frame::decode(&bytes).map_err(io::Error::other)?;
+    Ok(frame.expect("the whole frame was read").body.to_vec())
+}
+
+/// Whether a broker of the cluster runs at this address below [`Level::OLDEST`]. Only such a broker welcomes a peer of the level
+/// before that. With a [name ID](crate::discovery) other than 0, the cluster's ID is discovered first.
+pub fn accepts_earlier_release(
+    address: SocketAddr,
+    tls: Option<&PeerTls>,
+    node: u32,
+    cluster_id: u64,
+    name_id: u64,
+) -> bool {
+    let welcoming_cluster = |cluster_id, name_id| {
+        let (level, link) = (u16::from(Level::OLDEST.number() - 1), PROBE_LINK);
+        let hello = Hello {
+            cluster_id,
+            node,
+            receiver: 0,
+            partition: 0,
+            incarnation: 0,
+            shard: 0,
+            level,
+            link,
+            name_id,
+        };
+        let bytes = call(address, tls, &hello.encode(), KIND_WELCOME).ok()?;
+        Some(Welcome::decode(&Frame::decode(&bytes).ok()??)?.cluster_id)
+    };
+    welcoming_cluster(cluster_id, name_id)
+        .is_some_and(|id| id == cluster_id || welcoming_cluster(id, 0) == Some(id))
+}
+
+/// Sends a frame on a new connection, and returns the first frame of the response.
+fn call(address: SocketAddr, tls: Option<&PeerTls>, frame: &[u8], expected_kind: u16) -> io::Result<Vec<u8>> {
     let timeout = Duration::from_nanos(CONNECT_NS_MAX);
     let stream = TcpStream::connect_timeout(&address, timeout)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_write_timeout(Some(timeout))?;
     match tls {
-        Some(tls) => exchange(rustls::StreamOwned::new(tls.client_connection(), stream), inquiry),
-        None => exchange(stream, inquiry),
+        Some(tls) => {
+            exchange(rustls::StreamOwned::new(tls.client_connection(), stream), frame, expected_kind)
+        }
+        None => exchange(stream, frame, expected_kind),
     }
 }
 
-fn exchange(mut stream: impl Read + Write, inquiry: &Inquiry) -> io::Result<Vec<u8>> {
-    stream.write_all(&encode(KIND_INQUIRY, inquiry))?;
+fn exchange(mut stream: impl Read + Write, frame: &[u8], expected_kind: u16) -> io::Result<Vec<u8>> {
+    stream.write_all(frame)?;
     stream.flush()?;
     let mut header = [0; HEADER_BYTES];
     stream.read_exact(&mut header[..1])?;
@@ -64,12 +107,11 @@ fn exchange(mut stream: impl Read + Write, inquiry: &Inquiry) -> io::Result<Vec<
     stream.read_exact(&mut header[1..]).map_err(|error| invalid(error.to_string()))?;
     let FrameHeader { kind, length, .. } =
         FrameHeader::decode(&header).map_err(|error| invalid(error.to_string()))?;
-    if kind != KIND_RESPONSE || length as usize > INQUIRY_RESPONSE_BYTES_MAX {
+    if kind != expected_kind || length as usize > INQUIRY_RESPONSE_BYTES_MAX {
         return Err(io::Error::other(format!("unexpected frame of kind {kind} with {length} bytes")));
     }
     let mut bytes = header.to_vec();
     bytes.resize(HEADER_BYTES + length as usize, 0);
     stream.read_exact(&mut bytes[HEADER_BYTES..])?;
-    let frame = Frame::decode(&bytes).map_err(io::Error::other)?;
-    Ok(frame.expect("the whole frame was read").body.to_vec())
+    Ok(bytes)
 }

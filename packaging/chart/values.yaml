@@ -57,7 +57,7 @@ volume:
 service:
   type: ClusterIP
   # Set this to ClientIP to route each client to the same broker. The console needs that only for signing in while
-  # partition 1 is unavailable, or before an upgrade from release 0.2 is finished.
+  # partition 1 is unavailable.
   sessionAffinity: None
   annotations: {}
 

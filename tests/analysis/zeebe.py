@@ -60,7 +60,7 @@ def streams():
     with temporary_directory() as folder:
         for path in sorted((RECORDS / "golden").glob("*.jsonl")):
             (folder / "export.jsonl").write_text("\n".join(export(path)))
-            report = json.loads(tidemill("replay", "--records", folder, "--time-zone", "UTC", "--json", check=False).stdout)
+            report = json.loads(tidemill("replay", "--records", folder, "--time-zone", "UTC", "--output=json", check=False).stdout)["data"]
             same(report["unreadable"], [])
             counts["same"] += report["same"]
             for group in report["groups"]:

@@ -215,10 +215,10 @@ def without_hard_links():
                 broker.run("backup", "create", "1")
                 broker.run("backup", "verify", "1", *store)
                 for copy in (1, 2):
-                    place = ["--data-dir", f"{directory}/copy-{copy}", "--cluster-size", "3", "--json"]
+                    place = ["--data-dir", f"{directory}/copy-{copy}", "--cluster-size", "3", "--output=json"]
                     restore = broker.spawn("backup", "restore", 1, *store, *place, prefix=strace)
                     output, errors = restore.communicate(timeout=TIMEOUT_SECONDS)
-                    expect(restore.returncode == 0 and json.loads(output)["copy"] == copy, output + errors)
+                    expect(restore.returncode == 0 and json.loads(output)["data"]["copy"] == copy, output + errors)
 
 
 @suite.check("verify fails for each corrupt or missing object that a restore needs")

@@ -49,7 +49,7 @@ def finish_growth(broker, count):
 
 
 def verify_all(site, broker):
-    for made in broker.json("backup", "list", "--backup-store", site.store)["backups"]:
+    for made in broker.json("backup", "list", "--backup-store", site.store)["items"]:
         broker.run("backup", "verify", made["id"], "--backup-store", site.store)
 
 
@@ -71,7 +71,7 @@ def growth():
         events = topic_events(primary)
         primary.kill()
         verify_all(site, primary)
-        point = result(command([standby], "promote", "--force", "--json"))["recoveryPoint"]
+        point = result(command([standby], "promote", "--force", "--output=json"))["recoveryPoint"]
         finish_growth(standby, 4)
         traffic.check(standby, point)
         stages = []
@@ -121,7 +121,7 @@ def deletion():
 
         expect_state(standby, 5)
         expect_refusal(restore(site, site.broker(), *at(deleted_ms - 1), check=False), "a topic was deleted at")
-        windows = primary.json("backup", "list")["moments"]
+        windows = primary.json("backup", "list")["recoveryWindows"]
         listed = [any(it["fromMs"] <= ms <= it["toMs"] for it in windows) for ms in (deleted_ms - 1, last_ms)]
         expect(listed == [False, True], f"{deleted_ms}: {windows}")
         for words, partition in [([first], 2), (at(before), 2), (["--to", "latest"], 5)]:
@@ -171,7 +171,7 @@ def cluster():
             broker.kill()
         traffic.end()
         verify_all(site, first)
-        point = result(command(standby, "promote", "--force", "--json"))["recoveryPoint"]
+        point = result(command(standby, "promote", "--force", "--output=json"))["recoveryPoint"]
         standby_cluster.wait_until_healthy()
         finish_growth(standby[0], 5)
         refused = restore(site, site.broker(), "--to", "latest", "--cluster-size", 1, check=False)

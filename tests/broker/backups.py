@@ -180,7 +180,7 @@ def backup(broker, *words):
 
 
 def listed(broker):
-    return {str(backup["id"]): backup["state"] for backup in broker.json("backup", "list")["backups"]}
+    return {str(backup["id"]): backup["state"] for backup in broker.json("backup", "list")["items"]}
 
 
 @suite.check("a backup under load is one cut, and restored after kill -9")
@@ -213,7 +213,7 @@ def until_logged(broker, moment):
     """Until the store has all partitions' log of a time."""
 
     def is_there():
-        spans = broker.json("backup", "list")["moments"]
+        spans = broker.json("backup", "list")["recoveryWindows"]
         return any(span["fromMs"] <= moment * 1000 <= span["toMs"] for span in spans)
 
     eventually(f"the log of {text_of(moment)} in the store", is_there, pause=0.5)
@@ -263,7 +263,7 @@ def moments():
             for name, moment, seen in wanted:
                 with restored_to(broker, moment, place) as new:
                     said.append(check_moment(new, traffic, moment, seen))
-                    topics = [topic["name"] for topic in new.json("topic", "list")["topics"]]
+                    topics = [topic["name"] for topic in new.json("topic", "list")["items"]]
                     expect(("late" in topics) == (name == "late") and "early" in topics, f"topics of {name}: {topics}")
                     expect(jobs_in(new, name) == 1, f"the instance in topic {name} is gone")
                     # Its catalog goes on as well.
@@ -283,7 +283,7 @@ def in_topic(broker, name):
 
 def jobs_in(broker, name):
     """The jobs of a topic's instance, which a worker does."""
-    done = broker.run("worker", "work", "--topic", name, "--jobs", "1", "--json")
+    done = broker.run("worker", "work", "--topic", name, "--jobs", "1", "--output=json")
     return len(done.stdout.splitlines())
 
 

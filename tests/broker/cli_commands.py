@@ -220,7 +220,7 @@ def delete(world):
         world.run("cancel", instance)
     world.run("delete", "instance", first)
     eventually("the deletion", lambda: world.broker.request("GET", f"process-instances/{first}").status == 404)
-    world.run("delete", "definition", definition)
+    world.run("delete", "resource", definition)
     expect(world.broker.request("POST", "process-instances", {"processDefinitionId": "deleted"}).status == 404, "it can still be started")
     expect(world.broker.request("GET", f"process-instances/{second}").status == 200, "the history was deleted as well")
     world.run("delete", "resource", definition, "--history")
@@ -377,8 +377,7 @@ def envelope(world):
     world.deploy("immediate")
     result = world.broker.run("create", "immediate", "--result", "--variables", '{"orderKey": 5}', "--output", "json").stdout
     expect(json.loads(result)["data"]["variables"] == {"orderKey": 5}, f"user data was changed: {result}")
-    expect(world.broker.run("cancel", instance, "--json").stdout == "{}\n", "--json has changed")
-    expect("sinks" in json.loads(world.broker.run(*"sinks --json resume history".split()).stdout), "--json has changed")
+    world.broker.fails("--output json", "cancel", instance, "--json", code=2)
 
 
 @suite.check("one address is enough, and never leads to another broker")

@@ -23,7 +23,7 @@ def start_load(broker, ledger, seconds, concurrency, rate=1000):
     """With short timeouts, the jobs that were active at a restart soon become available again."""
     return broker.spawn("load", "--create-only", "--warmup", 0, "--duration", seconds, "--mode", "open", "--rate", rate,
                         "--concurrency", concurrency, "--request-timeout", 2, "--job-timeout", 2, "--ledger", ledger,
-                        "--json", "--quiet")
+                        "--output=json", "--quiet")
 
 
 def check_exactly_once(broker, keys):

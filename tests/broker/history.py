@@ -49,7 +49,7 @@ def check(broker):
         answer = broker.search_page("process-instances", {"filter": wanted})
         assert len(answer["items"]) == count, (wanted, answer)
         assert all(item["tags"] == labels["tags"] for item in answer["items"]), answer
-    sinks = broker.json("sinks")["sinks"]
+    sinks = broker.json("sinks")["items"]
     assert all(sink["state"] == "running" and sink["skippedRecords"] == 0 for sink in sinks), sinks
 
 

@@ -29,7 +29,7 @@ def model(process="p", job_type="work", properties=()):
 
 def wait_for_counts(broker, active, held, ready):
     def counts():
-        return broker.json("job-policy", "list")[0]["jobs"]
+        return broker.json("job-policy", "list")["items"][0]["jobs"]
 
     eventually(lambda: f"other counts than {counts()}", lambda: counts() == {"active": active, "held": held, "ready": ready})
 
@@ -64,7 +64,7 @@ def held_jobs():
         broker.run("job-policy", "resume", "work")
         broker.wait_for_jobs("work")
         broker.run("job-policy", "remove", "work")
-        same((len(broker.activate("work")), broker.json("job-policy", "list")), (6, []))
+        same((len(broker.activate("work")), broker.json("job-policy", "list")["items"]), (6, []))
 
 
 @suite.check("every end of an activation frees its permit and wakes a waiting poll")
@@ -231,7 +231,7 @@ def named_limit():
         same(broker.wait_for_jobs("work")[0]["retries"], 5)
         broker.run("job-policy", "remove", "work", "--all-topics")
         broker.run("job-limit", "remove", "bank")
-        same(broker.json("job-limit", "list"), [])
+        same(broker.json("job-limit", "list")["items"], [])
 
 
 @suite.check("removing the connector's policy does not free its backlog from a named limit")
@@ -243,7 +243,7 @@ def removed_host_limit():
         broker.run("job-limit", "pause", "api")
         instances = [broker.create("rest", {"address": held.url}) for _ in range(5)]
         for _ in range(2):
-            eventually("the limit", lambda: broker.json("job-limit", "list")[0].get("jobs") == {"active": 0, "waiting": 5})
+            eventually("the limit", lambda: broker.json("job-limit", "list")["items"][0].get("jobs") == {"active": 0, "waiting": 5})
             broker.run("job-policy", "remove", JOB_TYPE)
         [job] = broker.search("jobs", processInstanceKey=instances[0])
         broker.call("PUT", f"element-instances/{job['elementInstanceKey']}/variables", {"variables": {"url": other.url}, "local": True})
@@ -275,7 +275,7 @@ def partition_down():
             first.create("p")
         second.kill()
         first.fails("Nothing was changed", "job-policy", "set", "work", "--concurrency", 1)
-        same(first.json("job-policy", "list")[0]["settings"], {"concurrency": 4})
+        same(first.json("job-policy", "list")["items"][0]["settings"], {"concurrency": 4})
         contains(first.run("job-policy", "set", "work", "--concurrency", 9).stdout, "available again: 2")
         first.wait_for_jobs("work", 5)
 

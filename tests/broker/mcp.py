@@ -298,6 +298,7 @@ def cluster():
         first.run("topic", "create", "orders", "--partitions", "1")
         deploy(first, "orders")
         incident = Client(second, topic="orders").raise_incident()
+        eventually("the topic on the third broker", lambda: third.log_lines("topic started"))
         same(Client(third).tool("searchIncidents")["items"], [])
         Client(third).tool("resolveIncident", incidentKey=incident["incidentKey"])
         same(Client(first, topic="orders").wait_for_jobs("work")[0]["jobKey"], incident["jobKey"])

@@ -108,8 +108,8 @@ def command_line():
         api.broker.run("cancel", min(trial), "--dry-run", check=False)
         expect(api.listed({}) == payroll | invoice | trial, "a preview has cancelled an instance")
 
-        started = api.broker.run("retry", "--all", "--yes", "--canary", "1", "--watch", "600", "--json")
-        key = json.loads(started.stdout)["batchOperationKey"]
+        started = api.broker.run("retry", "--all", "--yes", "--canary", "1", "--watch", "600", "--output=json")
+        key = json.loads(started.stdout)["data"]["batchOperationKey"]
         api.broker.run("batch", "suspend", key)
         api.broker.run("batch", "resume", key, "--rate", "7")
         pace = api.get(f"batch-operations/{key}")["pace"]
@@ -137,8 +137,8 @@ def topics():
             expect(found == (expected, expected), f"{conditions} in {topic}: {found}")
         for topic, status in [(None, 200), ("orders", 200), ("default", 404), ("unknown", 404)]:
             expect(api.request("GET", f"process-instances/{key}", topic=topic).status == status, f"a key in {topic}")
-        shown = api.broker.run("search", "instances", "--topic", "orders", "--json").stdout.splitlines()
-        expect({json.loads(line)["processInstanceKey"] for line in shown} == orders, shown)
+        shown = api.broker.json("search", "instances", "--topic", "orders")["items"]
+        expect({it["processInstanceKey"] for it in shown} == orders, shown)
 
         api.fail_jobs("order", 3, "orders")
         resolution = api.post(f"process-instances/{key}/incident-resolution", {})["batchOperationKey"]

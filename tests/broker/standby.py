@@ -102,7 +102,7 @@ def command(brokers, *words, check=True):
 
 
 def result(done):
-    return json.loads(done.stdout)
+    return json.loads(done.stdout)["data"]
 
 
 def expect_refusal(done, reason):
@@ -114,7 +114,7 @@ def catch_up(brokers, *words, backup_id=None):
     now_ms = time.time() * 1000
 
     def reached():
-        point = result(command(brokers, "status", "--json", *words, check=False))["recoveryPoint"]
+        point = result(command(brokers, "status", "--output=json", *words, check=False))["recoveryPoint"]
         return point and point["timeMs"] > now_ms and backup_id in (None, point["backup"]) and point
 
     return eventually("the standby to catch up", reached)
@@ -153,7 +153,7 @@ def cluster():
         primary_cluster.wait_until_healthy()
         primary[0].run("deploy", PROCESS)
         traffic = site.traffic(*primary)
-        eventually("the scheduled backup", lambda: result(run(*status, "--json", check=False))["recoveryPoint"])
+        eventually("the scheduled backup", lambda: result(run(*status, "--output=json", check=False))["recoveryPoint"])
         run(*status)
         in_topic(primary[0], "later")
         for broker in [primary[2], *standby]:
@@ -165,7 +165,7 @@ def cluster():
         expect_refusal(command(primary, "promote", check=False), "is not a standby")
 
         # One broker misses the last pieces, and then the store is lost together with the primary.
-        reported = result(run(*status, "--json"))
+        reported = result(run(*status, "--output=json"))
         standby[1].kill()
         expect(run(*force, check=False).returncode == 1, "a promotion without one of the brokers")
         ahead = catch_up(standby[::2])
@@ -177,7 +177,7 @@ def cluster():
         expect_refusal(run(*promote, check=False), "cannot confirm that the primary has stopped")
 
         # A coordinator fails after it has reached the first broker, which then crashes too.
-        plan = result(run(*dry_run, "--json"))
+        plan = result(run(*dry_run, "--output=json"))
         point = plan["recoveryPoint"]
         expect(reported["recoveryPoint"]["timeMs"] <= point["timeMs"] < ahead["timeMs"], f"{reported} {point} {ahead}")
         standby[0].call("PUT", "/standby/promotion", {"point": point, "copy": 5000, "layout": plan["layout"]})
@@ -188,12 +188,12 @@ def cluster():
         run(*promote, "--wait", "0", check=False)
         for broker in standby[1:]:
             broker.kill()
-        resumed = standby[0].spawn(*promote, "--json")
+        resumed = standby[0].spawn(*promote, "--output=json")
         expect("waiting for all brokers" in resumed.stderr.readline(), "the command did not wait for the brokers")
         standby_cluster.start()
         output, errors = resumed.communicate(timeout=TIMEOUT_SECONDS)
         expect(resumed.returncode == 0, errors)
-        done = json.loads(output)
+        done = json.loads(output)["data"]
         expect(done["resumed"] and done["recoveryPoint"] == point, done)
         standby_cluster.wait_until_healthy()
         expect(len({cluster_id(broker) for broker in [*standby, primary[0]]}) == 2, "the cluster IDs are wrong")
@@ -229,7 +229,7 @@ def single():
         primary.kill()
         traffic.end()
         expect(not exported.exists() and [it.name for it in standby.data_dir.iterdir()] == ["standby"], "it is active")
-        point = result(command([standby], "promote", "--json"))["recoveryPoint"]
+        point = result(command([standby], "promote", "--output=json"))["recoveryPoint"]
         expect(point["timeMs"] >= reported["timeMs"], f"{point} is before {reported}")
 
         keys = {key for order, key in traffic.created.items() if traffic.times["created", order] * 1000 < point["timeMs"]}
@@ -323,7 +323,7 @@ def bucket():
         primary.kill()
         traffic.end()
         started = time.monotonic()
-        point = result(command([standby], "promote", "--force", "--json"))["recoveryPoint"]
+        point = result(command([standby], "promote", "--force", "--output=json"))["recoveryPoint"]
         seconds = time.monotonic() - started
         expect(point["timeMs"] >= reported["timeMs"], f"{point} is before {reported}")
         return f"lag {lag_seconds:.1f} s; promoted in {seconds:.1f} s; {traffic.check(standby, point)}"

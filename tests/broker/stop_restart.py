@@ -148,7 +148,7 @@ class Kept:
         eventually("two incidents", lambda: len(self.incidents()) == 2)
 
     def incidents(self):
-        return self.broker.json("incidents")
+        return self.broker.json("incidents")["items"]
 
     def check(self):
         client = self.client
@@ -199,7 +199,7 @@ class Kept:
             ),
         )
         for incident in incidents:
-            key = int(incident.get("key") or incident["incidentKey"])
+            key = int(incident["incidentKey"])
             client.call("ResolveIncident", protocol.ResolveIncidentRequest(incidentKey=key))
         for job_type in ("failing", "resolved"):
             (job,) = eventually(f"a job of type {job_type}", lambda name=job_type: client.activate(name))

@@ -41,7 +41,7 @@ def suspension():
         expect(dated == [str(first)], dated)
         paths = [f"{first}/suspension", f"{second}/resumption", f"{first + 99999}/suspension"]
         same([broker.request("POST", f"process-instances/{path}", {}).status for path in paths], [409, 409, 404])
-        expect("SUSPENDED" in broker.run("instance", first, "--json").stdout, "the command line shows the state")
+        expect("SUSPENDED" in broker.run("instance", first, "--output=json").stdout, "the command line shows the state")
         broker.run("suspend", "--filter", "processDefinitionId=pause", "--yes")
         expect_states("pause", "SUSPENDED", "SUSPENDED", "SUSPENDED")
         expect(not client.activate("pause"), "no job is handed out")

@@ -39,7 +39,7 @@ class World:
         return Client(self.broker.grpc, topic, [(name.replace("_", "-"), value) for name, value in metadata.items()])
 
     def topics(self):
-        listed = self.broker.json("topic", "list")["topics"]
+        listed = self.broker.json("topic", "list")["items"]
         return {topic["name"]: topic for topic in listed}
 
     def partitions(self, topic):

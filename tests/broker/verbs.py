@@ -17,18 +17,18 @@ suite = Suite("verbs")
 
 
 def create(broker, process, **variables):
-    made = broker.run("create", process, "--json", "--variables", json.dumps(variables))
-    return str(json.loads(made.stdout)["processInstanceKey"])
+    made = broker.run("create", process, "--output=json", "--variables", json.dumps(variables))
+    return str(json.loads(made.stdout)["data"]["processInstanceKey"])
 
 
 @suite.check("incidents are listed, one in a line, also those of an instance")
 def incidents(broker):
     instance = create(broker, "order")
-    (found,) = eventually("an incident", lambda: broker.json("incidents"))
+    (found,) = eventually("an incident", lambda: broker.json("incidents")["items"])
     table = broker.run("incidents").stdout
-    contains(table, str(found["key"]), "EXTRACT_VALUE_ERROR", instance, "worth-checking", "total > 1000")
+    contains(table, found["incidentKey"], "EXTRACT_VALUE_ERROR", instance, "worth-checking", "total > 1000")
     expect(len(table.splitlines()) == 2, f"not a line each: {table}")
-    contains(broker.run("instance", instance).stdout, "\nincidents\n", str(found["key"]), "EXTRACT_VALUE_ERROR")
+    contains(broker.run("instance", instance).stdout, "\nincidents\n", found["incidentKey"], "EXTRACT_VALUE_ERROR")
     return instance
 
 
@@ -85,7 +85,7 @@ def worker(broker):
 def wrong_port(broker):
     broker.fails(["gRPC address"], "status", "--address", broker.http)
     # `load` has only one address option, so it finds the gRPC endpoint itself.
-    done = broker.run("load", "--address", broker.http, "--warmup", "0", "--duration", "0.2", "--json", check=False)
+    done = broker.run("load", "--address", broker.http, "--warmup", "0", "--duration", "0.2", "--output=json", check=False)
     expect('"ledger"' in done.stdout, f"there is no report: {done.stderr}")
 
 
@@ -96,20 +96,20 @@ def load(broker, *arguments):
 @suite.check("a load without a completed instance fails and says why")
 def load_without_end(broker):
     short = ["--duration", "1", "--request-timeout", "1"]
-    done = broker.fails(["no instance completed", "'ship'", "--job-type"], *load(broker, "--bpmn", ORDER, "--json", *short))
-    expect(json.loads(done.stdout)["ledger"]["exactly_once"] is False, done.stdout)
+    done = broker.fails(["no instance completed", "'ship'", "--job-type"], *load(broker, "--bpmn", ORDER, "--output=json", *short))
+    expect(json.loads(done.stdout)["data"]["ledger"]["exactly_once"] is False, done.stdout)
     broker.fails(["/not/there"], *load(broker, "--ledger", "/not/there"))
 
 
 @suite.check("a load that is interrupted reports what it did")
 def load_interrupted(broker):
-    process = broker.spawn(*load(broker, "--duration", "600", "--json"))
+    process = broker.spawn(*load(broker, "--duration", "600", "--output=json"))
     broker.wait_for_requests(50)
     time.sleep(0.5)
     process.send_signal(signal.SIGINT)
     out, complaint = process.communicate(timeout=60)
     expect(process.returncode == 0, f"exit code {process.returncode}: {complaint}")
-    report = json.loads(out)
+    report = json.loads(out)["data"]
     expect(report["completed"] > 0 and report["seconds"] < 60, f"it did not stop: {out:.300}")
     return f"{report['completed']} instances in {report['seconds']:.1f} s"
 
@@ -160,15 +160,15 @@ def waiting_for_payment(broker, order):
 def called(broker):
     broker.run("deploy", SCENARIOS / "call.bpmn", SCENARIOS / "call_child.bpmn")
     key = create(broker, "call", a=1)
-    inner = {("call_child", "call_child", "PROCESS"), ("call_child", "w", "SERVICE_TASK")}
-    names = ("bpmnProcessId", "elementId", "bpmnElementType")
+    inner = {("call_child", "PROCESS"), ("w", "SERVICE_TASK")}
+    names = ("elementId", "type")
 
     def elements():
         shown = instance_of(broker, key)["elements"]
         return shown if inner <= {tuple(element[name] for name in names) for element in shown} else None
 
     for element in eventually("the called process", elements):
-        broker.run("instance", element["elementInstanceKeyText"])
+        broker.run("instance", element["elementInstanceKey"])
     expect(broker.metric("tidemill_queries_failed_total") == 0, "a question failed")
 
 
@@ -177,7 +177,7 @@ def waits(broker):
     key = create(broker, "order", total=5)
     job = eventually("a job", lambda: [wait for element in instance_of(broker, key)["elements"]
                                        for wait in element["waitsFor"] if wait["type"] == "JOB"])[0]
-    expect(job["jobKeyText"] == str(job["jobKey"]) and job["state"] == "ACTIVATABLE", f"{job}")
+    expect(isinstance(job["jobKey"], str) and job["state"] == "ACTIVATABLE", f"{job}")
     contains(broker.run("instance", key).stdout, "WAITS FOR", f"of type '{job['jobType']}' (waiting for a worker)")
     key = waiting_for_payment(broker, "o-1")
     contains(broker.run("instance", key).stdout, "message 'payment' with correlation key 'o-1'")
@@ -185,13 +185,13 @@ def waits(broker):
 
 @suite.check("an instance that goes on without its result is told with its key")
 def late_result(broker):
-    for flags in ([], ["--json"]):
+    for flags in ([], ["--output=json"]):
         done = broker.fails(["was created", "is still running", "`tidemill instance "],
                             "create", "order", "--variables", '{"total": 5}', "--result", "--timeout", "1", *flags)
         key = done.stderr.split("instance ")[1].split()[0]
         contains(done.stdout, key)
         contains(broker.run("instance", key).stdout, f"instance {key} of order")
-    expect(json.loads(done.stdout)["processInstanceKeyText"] == key, done.stdout)
+    expect(json.loads(done.stdout)["data"]["processInstanceKey"] == key, done.stdout)
 
 
 @suite.check("a cancelled instance was created, and has no result")
@@ -235,8 +235,8 @@ def variables(broker):
     text = '{\r\n "total": 5,\r\n "city": "Zürich"\r\n}\r\n'
     for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le"):
         (folder / "given.json").write_bytes(text.encode(encoding))
-        made = broker.run("create", "order", "--json", "--variables", f"@{folder / 'given.json'}")
-        told = instance_of(broker, str(json.loads(made.stdout)["processInstanceKey"]))
+        made = broker.run("create", "order", "--output=json", "--variables", f"@{folder / 'given.json'}")
+        told = instance_of(broker, str(json.loads(made.stdout)["data"]["processInstanceKey"]))
         expect({"name": "city", "value": "Zürich"}.items() <= told["variables"][0].items()
                or {"name": "city", "value": "Zürich"}.items() <= told["variables"][1].items(), f"{encoding}: {told}")
     (folder / "given.json").write_bytes(text.encode("latin-1"))

@@ -203,8 +203,6 @@ def archive_grows(release):
         cluster.wait_for_leaders()
         cluster.start([second, third])
         change = ["cluster", "change", "--add", "1,2", "--remove", 0, "--replication-factor", 2]
-        first.fails("cluster upgrade --finish", *change)
-        first.run("cluster", "upgrade", "--finish")
         first.run(*change)
         first.stop()
         cluster.wait_for_leaders()

@@ -17,7 +17,7 @@ class Load:
         self.process = self.client.spawn(
             "load", "--address", ",".join(broker.grpc for broker in brokers), "--duration", seconds, "--warmup", 1, *pace,
             "--connections", len(brokers), "--workers", len(brokers), "--job-timeout", 5, "--request-timeout", 10,
-            "--json", "--quiet", "--ledger", self.ledger, "--history", self.history, prefix=prefix)
+            "--output=json", "--quiet", "--ledger", self.ledger, "--history", self.history, prefix=prefix)
 
     def wait_until_started(self):
         """Waits until the process is deployed and requests are recorded."""
@@ -27,7 +27,7 @@ class Load:
         """Waits for the end. Returns the report, and the keys of the acknowledged instances and jobs."""
         output, errors = self.process.communicate(timeout=600)
         assert output.strip(), f"the load generator printed no report: {errors}"
-        report, keys = json.loads(output), read_ledger(self.ledger)
+        report, keys = json.loads(output)["data"], read_ledger(self.ledger)
         assert keys["instance"], f"no instance was acknowledged: {report}"
         self.client.run("sim", "--check-history", self.history, "--jobs-end-by-completion")
         return report, keys

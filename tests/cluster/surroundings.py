@@ -3,7 +3,6 @@
 Usage: python -m tests.cluster.surroundings [WORD...]. The cut link needs root.
 """
 
-import json
 import shutil
 import socket
 import sys
@@ -119,7 +118,7 @@ def process_counts():
         first.deploy({name: text + " " for name, text in MODELS.items()}, topic="single")
 
         def counts():
-            listed = map(json.loads, first.run("processes", "--all", "--topic", "single", "--json").stdout.splitlines())
+            listed = first.json("processes", "--all", "--topic", "single")["items"]
             return [(it["version"], it["runningInstances"]) for it in listed if it["processDefinitionId"] == "task"]
 
         eventually(lambda: str(counts()), lambda: counts() == [(2, 0), (1, 3)])
@@ -159,7 +158,7 @@ def isolated_restore():
             for topic, partitions in (("third", 5), ("fourth", 6)):
                 copy.start()
                 settle(copy)
-                copy.run("cluster", "change", "--partitions", partitions, "--wait", 30)
+                copy.run("cluster", "change", "--partitions", partitions, "--wait-seconds", 30)
                 same([key for key in keys if not copy.is_active(key)], [])
                 keys += create(copy, 4)
                 copy.run("topic", "create", topic)

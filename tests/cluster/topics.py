@@ -19,7 +19,7 @@ PROCESS = PROCESSES / "straight.bpmn"
 
 
 def topics(broker):
-    return {topic["name"]: topic["partitions"] for topic in broker.json("topic", "list")["topics"]}
+    return {topic["name"]: topic["partitions"] for topic in broker.json("topic", "list")["items"]}
 
 
 def records(broker, topic, partition):
@@ -38,8 +38,8 @@ def led(brokers, partitions):
 def check_load(brokers, topic):
     addresses = ",".join(broker.grpc for broker in brokers)
     done = brokers[0].run("load", "--address", addresses, "--topic", topic, "--duration", 3, "--warmup", 1,
-                          "--concurrency", 8, "--quiet", "--json")
-    ledger = json.loads(done.stdout)["ledger"]
+                          "--concurrency", 8, "--quiet", "--output=json")
+    ledger = json.loads(done.stdout)["data"]["ledger"]
     assert ledger["acknowledged"] > 0, f"nothing acknowledged: {ledger}"
     return ledger["acknowledged"]
 

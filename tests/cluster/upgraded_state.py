@@ -3,9 +3,11 @@
   python -m tests.cluster.upgraded_state OLD_BINARY [WORD...]
 """
 
+import json
 import shutil
 import sys
 import time
+import tomllib
 
 from tests.broker.standby import catch_up, command
 from tests.cluster.metadata import SINGLE, wait_for_problems, wipe
@@ -22,6 +24,7 @@ from tests.harness import (
     same,
     temporary_directory,
 )
+from tests.released.released import finish_instances, unpack
 from tests.sinks.exports import add, check_documents, expected_documents, statuses, wait_until_exported
 from tests.sinks.targets import Receiver
 
@@ -31,11 +34,11 @@ USERS = {"ann": "--role admin"}
 
 
 def upgrade_steps(cluster, old):
-    """Replaces the brokers one at a time, or all at once if a release is skipped. Yields when the cluster is healthy again."""
+    """Replaces the brokers one at a time, or all at once for a release before 0.5. Yields when the cluster is healthy again."""
     for group in [[broker] for broker in cluster.brokers] if is_previous(old) else [cluster.brokers]:
         for broker in group:
             broker.stop()
-            broker.binary = broker.client_binary = TIDEMILL
+            broker.binary = TIDEMILL
         cluster.start()
         cluster.wait_until_healthy()
         yield
@@ -68,7 +71,6 @@ def upgrade(old):
             standby.start()
             for _ in upgrade_steps(cluster, old):
                 work()
-            second.run("cluster", "upgrade", "--finish")
             eventually("the import of the sink", lambda: any(it["value"].get("name") == "sinks" for it in first.records("METADATA")))
             wipe(second)
             second.start()
@@ -106,12 +108,29 @@ def masks(old):
             same([it.health()["problems"] for it in cluster.brokers], [[]] * 3)
 
 
+@suite.check("a cluster of 0.5 with an unfinished upgrade is refused, and can still finish it")
+def unfinished(old):
+    with Cluster(3, initial_size=1, partitions=2, binary=old, start=False) as cluster:
+        first, second, third = cluster.brokers
+        unpack("0.1", cluster.directory)
+        first.data_dir, first.flags = cluster.directory / "data", ["--accept-peers"]
+        cluster.start([first, second])
+        cluster.wait_for_leaders()
+        third.binary = TIDEMILL
+        third.fails_to_start("tidemill cluster upgrade --finish")
+        same(first.get("/cluster")["formats"]["inUse"], "0.1.0")
+        first.run("cluster", "upgrade", "--finish")
+        third.start()
+        first.run("cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
+
+
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
 def identities(old):
     def upgrade_all(cluster):
+        identity = tomllib.loads((cluster.brokers[0].data_dir / "tidemill.toml").read_text())
+        before = f"{identity['cluster-id']:016x}"
         list(upgrade_steps(cluster, old))
-        before = cluster.brokers[0].health()["cluster_id"]
-        cluster.brokers[0].run("cluster", "upgrade", "--finish")
 
         def new_id():
             ids = {broker.health()["cluster_id"] for broker in cluster.brokers}

@@ -1,13 +1,13 @@
 """Brokers of two releases in one cluster under load: each is replaced by the new release and by the old one again, many
-times over. Then the upgrade is finished, and the old release is refused. A release before the previous one cannot run beside
-the new one, so all its brokers are replaced at once."""
+times over. Then the upgrade is finished, and the old release is refused. A release before 0.5 cannot run beside the new one,
+so all its brokers are replaced at once, and only once."""
 
 import json
 import subprocess
 
 from tests.cluster.load import Load
 from tests.cluster.records import ExactlyOnce
-from tests.harness import TIDEMILL, eventually
+from tests.harness import TIDEMILL
 
 LOAD_SECONDS = 30
 KEY_PARTITION_SHIFT = 51
@@ -60,8 +60,6 @@ def replace(cluster, once, loads, binary):
         once.wait_for_replicas()
         broker.stop()
         broker.binary = binary
-        # A data directory from before 0.3 keeps its history off until the operator enables it.
-        broker.environment = {"TIDEMILL_HISTORY": "full"} if binary == TIDEMILL else {}
         broker.start()
         cluster.wait_for_leaders()
         told = cluster.brokers[0].run("cluster", "upgrade").stdout
@@ -69,43 +67,42 @@ def replace(cluster, once, loads, binary):
 
 
 def is_previous(old):
-    """Whether a binary has the minor version before this one."""
-    theirs, ours = (int(subprocess.check_output([binary, "-V"], text=True).split(".")[1]) for binary in (old, TIDEMILL))
-    return theirs + 1 >= ours
+    """Whether a binary can run beside this one."""
+    return int(subprocess.check_output([old, "-V"], text=True).split(".")[1]) >= 5
 
 
 def replace_all(cluster, once, loads, binary):
-    """Checks that a broker of the new release refuses the others, and then replaces them while no broker runs."""
+    """Checks that the new release leaves a directory alone while old brokers run, and then replaces them all."""
     loads.keep_running()
     loads.finish()
     once.wait_for_replicas()
+    first, old = cluster.brokers[0], cluster.brokers[0].binary
+    first.stop()
+    first.binary = binary
+    first.fails_to_start("stop all brokers before you start this release")
+    first.binary = old
+    first.start()
+    once.wait_for_replicas()
     for broker in cluster.brokers:
         broker.stop()
-    for broker in cluster.brokers[: 1 if binary == TIDEMILL else None]:
-        broker.binary, broker.environment = binary, {"TIDEMILL_HISTORY": "full"} if binary == TIDEMILL else {}
-    if binary == TIDEMILL:
-        first, *others = cluster.brokers
-        cluster.start()
-        eventually("the refusal", lambda: first.log_lines("stop all brokers before you upgrade them"))
-        for broker in others:
-            broker.stop()
-        for broker in others:
-            broker.binary, broker.environment = binary, first.environment
+    for broker in cluster.brokers:
+        # A data directory from before 0.3 keeps its history off until the operator enables it.
+        broker.binary, broker.environment = binary, {"TIDEMILL_HISTORY": "full"}
     cluster.start()
     cluster.wait_for_leaders()
 
 
 def there_and_back(cluster, options):
-    switch = replace if is_previous(options.old) else replace_all
+    switch, count = (replace, options.upgrades) if is_previous(options.old) else (replace_all, 1)
     for broker in cluster.brokers:
         broker.binary = options.old
     cluster.start()
     cluster.wait_for_leaders()
     once, loads = ExactlyOnce(cluster), Loads(cluster, options.upgrade_rate)
-    for number in range(options.upgrades):
+    for number in range(count):
         print(f"  round {number + 1}", flush=True)
         switch(cluster, once, loads, TIDEMILL)
-        if number + 1 < options.upgrades:
+        if number + 1 < count:
             switch(cluster, once, loads, options.old)
     loads.keep_running()
     loads.finish()
@@ -118,14 +115,13 @@ def there_and_back(cluster, options):
     once.add_acknowledged(loads.keys)
     told = once.check()
     finish(cluster, options)
-    return (f"{options.upgrades} times there, {options.upgrades - 1} times back; {told}; the longest pause of a "
+    return (f"{count} times there, {count - 1} times back; {told}; the longest pause of a "
             f"partition was {loads.longest:.2f} s; errors told to clients: {loads.errors}")
 
 
 def finish(cluster, options):
     """If there are new formats, the old release is refused from now on, and says which one it needs."""
-    formats = cluster.brokers[0].get("/cluster")["formats"]
-    if formats["inUse"] == formats["newest"]:
+    if subprocess.check_output([options.old, "-V"]) == subprocess.check_output([TIDEMILL, "-V"]):
         return
     cluster.brokers[1].run("cluster", "upgrade", "--finish")
     for broker in cluster.brokers:

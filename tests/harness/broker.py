@@ -58,7 +58,7 @@ class Broker(Api):
         self.directory = directory or Path(self.temporary.name)
         self.data_dir, self.log_path = data_dir or self.directory / "data", self.directory / "broker.log"
         self.partitions, self.flags = partitions, [*flags, *([] if io == "auto" else ["--io", io])]
-        self.binary = self.client_binary = binary
+        self.binary, self.client_binary = binary, TIDEMILL
         self.subcommand, self.prefix, self.starts_on_entry = subcommand, prefix, start
         self.environment, self.popen = dict(environment or {}), dict(popen or {})
         # A `Cluster` sets these. `membership` maps the cluster flags to their values.
@@ -238,8 +238,8 @@ class Broker(Api):
         return tidemill(*words, binary=self.client_binary, env={**self.client_environment(), **(environment or {})}, **options)
 
     def json(self, *words: object, **options: Any) -> Any:
-        """The output of a subcommand with `--json`."""
-        return json.loads(self.run(*words, "--json", **options).stdout)
+        """The output of a subcommand with `--output json`, without its envelope."""
+        return json.loads(self.run(*words, "--output=json", **options).stdout)["data"]
 
     def fails(self, parts: str | Sequence[str], *words: object, code: int = 1, **options: Any) -> subprocess.CompletedProcess[str]:
         """The subcommand must exit with `code`, and with a message that contains all parts."""

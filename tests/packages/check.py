@@ -41,13 +41,13 @@ FIRST = START + """
 echo 'partitions = 1' >>/etc/tidemill/tidemill.toml
 run
 tidemill deploy /order.bpmn >/dev/null
-tidemill create order --variables '{"orderId": "A-17", "total": 1250}' --json >/key
+tidemill create order --variables '{"orderId": "A-17", "total": 1250}' --output json >/key
 stop
 """
 AFTER_UPGRADE = START + """
 grep -q '^partitions = 1' /etc/tidemill/tidemill.toml
 run
-key=$(sed 's/.*"processInstanceKey":\\([0-9]*\\).*/\\1/' /key)
+key=$(sed 's/.*"processInstanceKey":"\\([0-9]*\\).*/\\1/' /key)
 tidemill instance $key | grep -q check-credit
 tidemill worker check-credit --jobs 1 --variables '{"approved": true}' >/dev/null
 tidemill worker ship --jobs 1 >/dev/null

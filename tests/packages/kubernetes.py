@@ -42,7 +42,7 @@ from tests.runner.install import RELEASES, TOOLS
 suite = Suite("kubernetes")
 # The arguments are the command. Pods get their own network namespaces inside this one.
 ISOLATED = 'ip link set lo up; mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; exec env TEST_IS_ISOLATED=1 "$@"'
-IMAGES = {"tidemill:0.0.0": TIDEMILL, "tidemill:0.4": TOOLS / "release-0.4" / "tidemill"}
+IMAGES = {"tidemill:0.0.0": TIDEMILL, "tidemill:0.5": TOOLS / "release-0.5" / "tidemill"}
 SMALL = {"resources": {"limits": {"memory": "1Gi"}}, "settings": {"memory": "512MiB"}}
 BACKUPS = {
     "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
@@ -76,7 +76,7 @@ class Release:
     def install_0_4(self, *values):
         archive = subprocess.run(["git", "archive", RELEASES["0.4"], "packaging/chart"], cwd=ROOT, capture_output=True, check=True)
         subprocess.run(["tar", "--extract", "--directory", self.directory], input=archive.stdout, check=True)
-        self.install({"image": {"tag": "0.4"}}, *values, chart=self.directory / "packaging/chart")
+        self.install({"image": {"tag": "0.5"}}, *values, chart=self.directory / "packaging/chart")
 
     def upgrade(self, **values):
         self.values.append(values)
@@ -185,7 +185,7 @@ def kubernetes(is_ipv6=False):
             raise
 
 
-@suite.check("a release of 0.4 upgrades in place under load, and survives a lost volume")
+@suite.check("a release with the chart of 0.4 upgrades in place under load, and survives a lost volume")
 def upgrade():
     with kubernetes() as release:
         release.install_0_4()

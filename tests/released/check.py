@@ -5,7 +5,7 @@ import pathlib
 import sys
 import tempfile
 
-from tests.harness import Suite, tidemill
+from tests.harness import Suite
 from tests.released import identity, input_branches, newer, open_call, start_forms, task_access
 from tests.released.released import (
     RELEASES,
@@ -43,13 +43,6 @@ def backup_restores(release):
                 newer.finish(broker, topic, stored)
 
 
-def simulator_fields_remain():
-    released = pathlib.Path(__file__).with_name("0.2-sim-fields.txt").read_text().split()
-    output = tidemill("sim", "--seed", 1, "--seconds", 1, "--json")
-    missing = set(released) - set(json.loads(output.stdout))
-    assert not missing, missing
-
-
 suite = Suite("released")
 for release in RELEASES:
     suite.one(f"the data directory of {release} opens", data_opens, release)
@@ -60,6 +53,4 @@ suite.one("the recorded input branches of 0.3 apply", input_branches.check)
 suite.one("an open call of 0.3 keeps its idempotency key", open_call.check)
 suite.one("the task permissions of 0.4 open", task_access.check)
 suite.one("the start forms of 0.4 open", start_forms.check)
-suite.one("task permissions wait for the end of the upgrade", task_access.check_upgrade)
-suite.one("sim --json has all fields of 0.2", simulator_fields_remain)
 sys.exit(suite.tally())

@@ -27,16 +27,16 @@ def record():
         cluster.wait_for_leaders()
         survivor.run("cluster", "change", "--prefer-zones", "west")
         survivor.run("deploy", HERE.parent / "processes/one_task.bpmn")
-        instances = [survivor.run("create", "one_task", "--json")]
+        instances = [survivor.json("create", "one_task")]
         for broker in cluster.brokers[:2]:
             broker.kill()
         survivor.run("cluster", "failover", "--lost-zone", "west")
-        instances.append(survivor.run("create", "one_task", "--json"))
+        instances.append(survivor.json("create", "one_task"))
         eventually("the moves", lambda: not survivor.get("/cluster")["moves"])
         for broker in cluster.brokers[2:]:
             broker.stop()
         keys = cluster.directory / "keys.json"
-        keys.write_text(json.dumps([json.loads(it.stdout)["processInstanceKey"] for it in instances]))
+        keys.write_text(json.dumps([it["processInstanceKey"] for it in instances]))
         with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
             for path in [keys, *(broker.data_dir for broker in cluster.brokers)]:
                 # The addresses in members.toml belong to this run.

@@ -33,7 +33,6 @@ def check():
     unpack(ARCHIVE, broker.data_dir.parent)
     with broker:
         (incident,), (sent,) = broker.find("incidents"), broker.find("variables", name="sent")
-        broker.run("cluster", "upgrade", "--finish")
         broker.call("PATCH", f"/v2/jobs/{incident['jobKey']}", {"changeset": {"retries": 1}})
         broker.post(f"/v2/incidents/{incident['incidentKey']}/resolution", {})
         eventually("the repeated call", lambda: mock.requests)

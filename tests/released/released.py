@@ -65,8 +65,8 @@ def search_topics(broker, entity):
 
 def work(broker, job_type, count, topic, **variables):
     """Completes jobs with the command line, because release 0.1 has no REST API."""
-    done = broker.run("worker", job_type, "--jobs", count, "--topic", topic, "--variables", json.dumps(variables), "--json")
-    return [json.loads(line) for line in done.stdout.splitlines()]
+    done = broker.run("worker", job_type, "--jobs", count, "--topic", topic, "--variables", json.dumps(variables), "--output=json")
+    return [json.loads(line)["data"] for line in done.stdout.splitlines()]
 
 
 def check_trace_contexts(broker, topic, orders, traced):
@@ -91,14 +91,14 @@ def finish_instances(broker, instances, traced=()):
         work(broker, "carry", count, topic, carrier="barge")
         for order in keys:
             broker.run("publish", "payment", "--correlation-key", order, "--variables", '{"paid": 9}', "--topic", topic)
-        incidents = broker.json("incidents", "--topic", topic)
-        expect(sorted(row["incident"]["processInstanceKey"] for row in incidents) == sorted(keys.values()), incidents)
+        incidents = broker.json("incidents", "--topic", topic)["items"]
+        expect(sorted(int(row["processInstanceKey"]) for row in incidents) == sorted(keys.values()), incidents)
         for row in incidents:
-            scope = str(row["incident"]["processInstanceKey"])
-            broker.run("resolve", row["key"], "--scope", scope, "--variables", '{"rate": 2}', "--topic", topic)
+            scope = row["processInstanceKey"]
+            broker.run("resolve", row["incidentKey"], "--scope", scope, "--variables", '{"rate": 2}', "--topic", topic)
         added = {"packed": True, "labels": ["A", "É"], "carrier": "barge", "paid": 9, "rate": 2, "price": 6}
         expected = {key: {**variables_of(order), **added, "receipt": order} for order, key in keys.items()}
-        found = {job["processInstanceKey"]: json.loads(job["variables"]) for job in work(broker, "report", count, topic)}
+        found = {int(job["processInstanceKey"]): job["variables"] for job in work(broker, "report", count, topic)}
         expect(found == expected, f"topic {topic}: {found} instead of {expected}")
     for keys in instances.values():
         for key in keys.values():
@@ -136,7 +136,6 @@ def check_data(directory):
         if has_stores(directory):
             check_searches(broker, expected["searches"])
             # The migrated history does not depend on the files of release 0.2.
-            broker.run("cluster", "upgrade", "--finish")
             broker.stop()
             broker.start()
             broker.run("deploy", PROCESSES / "one_task.bpmn")
@@ -145,9 +144,9 @@ def check_data(directory):
         finish_instances(broker, expected["instances"], expected.get("traced", ()))
         for topic, stored in expected.get("newer", {}).items():
             newer.finish(broker, topic, stored)
-        key = broker.json("create", "shipping")["processInstanceKey"]
+        key = int(broker.json("create", "shipping")["processInstanceKey"])
         broker.stop()
         broker.start()
-        expect(work(broker, "carry", 1, "default")[0]["processInstanceKey"] == key, "the new instance is lost")
+        expect(work(broker, "carry", 1, "default")[0]["processInstanceKey"] == str(key), "the new instance is lost")
         if "sink" in expected:
             check_sink(broker, key)

@@ -158,7 +158,6 @@ def finish(release: str, replays: bool = False) -> None:
         for directory in (broker.data_dir / "history", *broker.data_dir.glob("partitions/*/snapshots")):
             shutil.rmtree(directory)
     with broker:
-        broker.run("cluster", "upgrade", "--finish")
         for name in ("loop", "deadline"):
             broker.post(f"process-instances/{keys[name]}/resumption", {})
         same([complete(broker, "pay")["item"] for _ in range(2)], [2, 3])

@@ -49,14 +49,13 @@ def opens():
             broker.client("ann").post(f"{path}/submission", SUBMISSION)
 
 
-@suite.check("a clerk submits before the upgrade from release 0.4 is finished")
-def unfinished_upgrade():
+@suite.check("a clerk submits to a task of release 0.4")
+def earlier_task():
     with temporary_directory() as directory:
         unpack("0.4-forms", directory)
         with archived_broker(directory) as broker:
             ann, path = add(broker, "ann", "clerk"), task(broker, "CREATED")
-            ann.get("start-forms/requests", 503)
-            add(broker, "cy", "clerk").post(f"{path}/submission", body({}, {"amount": 6}), 404)
+            add(broker, "cy", "clerk").post(f"{path}/submission", body({}, {"amount": 6}), 403)
             ann.post(f"{path}/submission", body({"approved": False}, {"amount": 6}), 409)
             ann.post(f"{path}/submission", body({"approved": False}, {"amount": 5}))
             same(broker.wait_for_jobs("pay-expense")[0]["variables"]["approved"], False)

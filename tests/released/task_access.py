@@ -1,15 +1,13 @@
-"""Task permissions in stored data, and during an upgrade. As a program, it replaces the archive."""
+"""Task permissions in stored data. As a program, it replaces the archive."""
 
 import pathlib
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.broker.clerks import deploy, resources, submit
 from tests.broker.task_permissions import LISTENER, MODEL
 from tests.harness import PASSWORD as OTHERS_PASSWORD
-from tests.harness import add_user, contains, eventually, same
-from tests.released import identity
+from tests.harness import add_user, same
 from tests.released.released import HERE, PASSWORD, USER, archived_broker, unpack
 
 ARCHIVE = "0.4-tasks"
@@ -56,25 +54,6 @@ def check():
             same(task["customHeaders"]["io.tidemill:completedBy"], "ann")
             same([task["state"] for task in broker.client("bob").search("user-tasks")], ["CREATED"])
             same(add(broker, "cy", "reader", "former").get("authentication/me")["tenants"], [])
-
-
-def check_upgrade():
-    """Nothing that release 0.3 cannot read is stored before the upgrade is finished."""
-    with tempfile.TemporaryDirectory(prefix="tidemill-released-") as directory:
-        unpack(identity.ARCHIVE, directory := pathlib.Path(directory))
-        with archived_broker(directory) as broker:
-            contains(broker.call("PUT", "roles/clerk/users/late", status=400)["detail"], "upgrade --finish")
-            broker.deploy({"expense.bpmn": MODEL.format(id="expense", more="")})
-            broker.post(f"{create_task(broker, 'ann')}/completion", {})
-            contains(submit(broker, deploy(broker, resources("form")), 409)["detail"], "upgrade --finish")
-            broker.post("roles", {"roleId": "jobs", "name": "Jobs"})
-            jobs = {"ownerId": "jobs", "ownerType": "ROLE", "resourceType": "PROCESS_DEFINITION", "resourceId": "*"}
-            contains(broker.post("authorizations", jobs | {"permissionTypes": ["UPDATE_PROCESS_INSTANCE"]}, 400)["detail"], "upgrade --finish")
-            same([record for field in ("caller", "completedBy", "startedBy") for record in broker.records(f'"{field}"')], [])
-            broker.run("cluster", "upgrade", "--finish")
-            eventually("the role", lambda: broker.request("PUT", "roles/clerk/users/late").status == 204)
-            broker.post(f"{create_task(broker, 'ann')}/completion", {})
-            same({record["value"]["completedBy"] for record in broker.records('"completedBy"')}, {USER})
 
 
 if __name__ == "__main__":

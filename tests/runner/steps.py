@@ -49,14 +49,6 @@ RELEASE_ONLY = (
     # They need a build of their own.
     "loom", "lint/clippy-release",
 )
-# The previous release's steps that test its API, its clients and its command line. Its suite `isolation` fails for
-# every route that it does not know, and the current one covers all of its routes.
-PREVIOUS_STEPS = {
-    "clients": [f"clients/{name}" for name in CLIENTS],
-    "cli": ["verbs", "backups", "analysis", "cli_commands", "dev", "topics/auto", "dashboards", "sinks/basics", "cluster/identities"],
-    "api": ["records/auto", "features", "tenant_jobs", "batches", "selection", "search_filters", "history/auto",
-            "bad-input/auto", "protocols"],
-}
 
 
 def module(name: str, *arguments: str) -> list[str]:
@@ -329,13 +321,12 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
-    # The interfaces of the latest release include those of the earlier ones.
+    # Only the interfaces of the latest release are kept. The changelog names the exceptions.
     *_, commit = RELEASES.values()
-    yield shared("compat/cli", "compat/cli.py", SHARED / "compat" / f"{commit}.cli")
-    # The changelog names the metrics that have another type now.
-    surface = shared("compat/http", "compat/http_surface.py", SHARED / "compat" / f"{commit}.http")
-    without_changed = 'grep -vxFf tests/released/changed-metrics.txt "$3" | "$0" "$1" "$2" /dev/stdin'
-    yield replace(surface, command=["sh", "-c", without_changed, *surface.command])
+    for kind, script in (("cli", "cli.py"), ("http", "http_surface.py")):
+        surface = shared(f"compat/{kind}", f"compat/{script}", SHARED / "compat" / f"{commit}.{kind}")
+        without_changed = 'grep -vxEf tests/released/changed-names.txt "$3" | "$0" "$1" "$2" /dev/stdin'
+        yield replace(surface, command=["sh", "-c", without_changed, *surface.command])
     # One case compares times, which is meaningful only for an optimised binary.
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
@@ -358,9 +349,6 @@ def compatibility() -> Iterator[Step]:
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
         # One case gives the history a fixed time to catch up, and the history's threads yield to other programs.
         yield slow(replace(step, after=["build", "install/helm"], is_exclusive=name == "history"))
-    for name, steps in PREVIOUS_STEPS.items():
-        command: list[str | Path] = [*module("previous_release"), BINARY, *steps]
-        yield slow(Step(f"previous/{name}", ALL, command, ["build"], [GIT_HISTORY], cores=1.5))
 
 
 def simulations() -> Iterator[Step]:
@@ -495,7 +483,7 @@ def release_checks() -> Iterator[Step]:
         # The builds share their tools and their directory.
         command: list[str | Path] = ["flock", TARGET / "macos.lock", PYTHON, "-m", "tests.packages.macos", processor]
         yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["rustup"], cores=2, seconds_max=BUILD_SECONDS_MAX)
-    kubernetes = ["install/helm", "install/etcd", "install/kubernetes", "install/release-0.4"]
+    kubernetes = ["install/helm", "install/etcd", "install/kubernetes", "install/release-0.5"]
     yield optimised(suite("kubernetes", "packages.kubernetes", after=kubernetes, needs=["openssl", "root", GIT_HISTORY]))
     yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
     yield slow(suite("rest-connector-inputs", "broker.rest_connector", "--models", "1000", "generated"))
@@ -515,8 +503,8 @@ def release_checks() -> Iterator[Step]:
             suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
         )
         if release not in ("0.1", "0.2"):
-            # Later releases already give each cluster its own ID. Release 0.3 does not report its masks.
-            only = ["sinks", "clusters"] if release == "0.3" else ["survive"]
+            # Later releases already give each cluster its own ID. Only 0.5 stores its masks.
+            only = {"0.3": ["sinks", "clusters"], "0.4": ["sinks"], "0.5": ["survive", "unfinished"]}[release]
             yield slow(suite(f"upgrade/state/{release}", "cluster.upgraded_state", old, *only, after=[install]))
         if release == "0.5":
             yield slow(suite("upgrade/status", "cluster.status", "--old", old, after=[install]))

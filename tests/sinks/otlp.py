@@ -19,7 +19,6 @@ from opentelemetry.sdk.trace import TracerProvider
 from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Cluster, Suite, eventually, expect
 from tests.harness.certificates import server_certificate
 from tests.harness.rpc import Client, protocol
-from tests.released.released import archived_broker, unpack
 from tests.sinks.exports import (
     add,
     create,
@@ -351,22 +350,6 @@ def security():
         ]:
             status, response = broker.request("POST", "/sinks/invalid", receiver.settings(**more))
             expect(status >= 400 and word in response and "hunter" not in response, response)
-
-
-@suite.check("a trace context is ignored until an upgrade is finished")
-def upgrade():
-    def has_context():
-        create_with(broker, {"traceparent": traceparent()}, "one_task", variables={"type": "new"})
-        (job,) = broker.wait_for_jobs("new")
-        return "traceparent" in job["customHeaders"]
-
-    with tempfile.TemporaryDirectory() as name:
-        unpack("0.2", name)
-        with archived_broker(pathlib.Path(name)) as broker:
-            broker.run("deploy", PROCESSES / "one_task.bpmn")
-            expect(not has_context(), "release 0.2 could not read the trace context")
-            broker.run("cluster", "upgrade", "--finish")
-            expect(has_context(), "the trace context is still ignored")
 
 
 @suite.check("a new leader completes the traces of waiting instances")

@@ -1,5 +1,5 @@
 // Puts load on a system that Tidemill is measured beside, and prints one JSON object with the keys of `tidemill load
-// --json` for each measurement.
+// --output json` for each measurement.
 //
 //	load etcd|nats|temporal -addresses HOST:PORT,... [-mode closed|open] [-amount 1,64,1024] [-seconds 8] [-warmup 2]
 package main

@@ -57,7 +57,6 @@ pub fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         ledger: None,
         history: None,
         verify_history: Vec::new(),
-        json: false,
         quiet: true,
     }
 }

@@ -59,7 +59,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         counted.insert(path.to_owned(), count.round());
     }
     let as_json = serde_json::to_string_pretty(&counted).expect("names and numbers");
-    if json::is_envelope() {
+    if json::is_requested() {
         json::print(serde_json::json!(counted));
     }
     let Some(file) = &arguments.baseline else {

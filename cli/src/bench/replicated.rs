@@ -7,7 +7,6 @@
 //! rejection. Alternatively the command publishes a message without a subscriber. The load is a closed loop: each
 //! answer is followed by the next command at once.
 
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -30,7 +29,7 @@ use super::broker::{cluster_flags, free_addresses, start_broker};
 use super::child::Child;
 use super::form::Form;
 use super::scratch::Scratch;
-use crate::{CliError, json, output};
+use crate::CliError;
 
 /// The partition under load. With a single partition, messages without a correlation key go there.
 const PARTITION: PartitionId = PartitionId::FIRST;
@@ -171,9 +170,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     };
     let visitor = BenchClient::join(settings).map_err(failed)?;
     let mut client = Client::new(visitor, arguments.record, arguments.bytes);
-    // Programs of release 0.1 read a line for each number in flight.
-    let is_by_line =
-        !json::is_requested() && arguments.form.page.is_none() && !std::io::stdout().is_terminal();
     let has_limit = arguments.floor || !cluster.processes.is_empty();
     let cells = client.until_ready().and_then(|()| {
         let cell = |in_flight: &usize| {
@@ -184,23 +180,17 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 in_flight: *in_flight,
             };
             let floor = has_limit.then(|| Floor::start(&settings)).transpose().map_err(CliError::other)?;
-            let (line, group) = client.cell(*in_flight, arguments, &cluster, floor)?;
-            if is_by_line {
-                output::line(&line.to_string());
-            }
-            Ok(group)
+            client.cell(*in_flight, arguments, &cluster, floor)
         };
-        arguments.in_flight.iter().map(cell).collect::<Result<Vec<Group>, CliError>>()
+        arguments.in_flight.iter().map(cell).collect::<Result<(Vec<_>, Vec<Group>), CliError>>()
     });
     let left = client.visitor.leave().map_err(failed);
-    let groups = cells.and_then(|groups| left.map(|()| groups))?;
-    if is_by_line {
-        return Ok(());
-    }
+    let (counts, groups) = cells.and_then(|cells| left.map(|()| cells))?;
     arguments.form.show(&Report {
         subject: "replicated",
         about: format!("Durable appends to a partition with {brokers} replica(s)."),
         groups,
+        details: [("counts".to_owned(), counts.into())].into_iter().collect(),
         ..Report::default()
     })
 }
@@ -437,13 +427,7 @@ impl Client {
         }
         let (latency, floor_ns) = (latency.snapshot(), floor_ns.snapshot());
         let per_second = records as f64 / (measured_ns as f64 / 1e9);
-        let us = |share: f64| latency.percentile_ns(share) as f64 / 1e3;
-        let mut line = json!({
-            "peer": "tidemill", "record": format!("{:?}", self.record), "in_flight": in_flight,
-            "size": self.bytes, "records": records, "records_per_s": per_second, "p50_us": us(0.5),
-            "p99_us": us(0.99), "max_us": latency.max_ns() as f64 / 1e3, "errors": self.errors,
-            "last_error": self.last_error, "leader": self.visitor.leader(PARTITION),
-        });
+        let counts = json!({"records": records, "errors": self.errors, "last_error": self.last_error});
         let each = |sum: f64| (!cluster.processes.is_empty() && records > 0).then(|| sum / records as f64);
         let mut rows = vec![Row {
             latency: Latency::of(&latency),
@@ -452,14 +436,12 @@ impl Client {
             ..Row::new("appends", per_second)
         }];
         if let Some(floor) = floor {
-            line["floor_p50_us"] = json!(floor_ns.percentile_ns(0.5) as f64 / 1e3);
-            line["floor_p99_us"] = json!(floor_ns.percentile_ns(0.99) as f64 / 1e3);
             let count = floor_ns.count() * floor.record_count() as u64;
             let per_second = count as f64 / (floor_measured_ns as f64 / 1e9);
             let name = "raw: simultaneous durable writes, a round trip";
             rows.push(Row { latency: Latency::of(&floor_ns), is_limit: true, ..Row::new(name, per_second) });
         }
         let series = format!("{} B", self.bytes);
-        Ok((line, Group::new(series, Some(Load::InFlight(in_flight)), Figure::P50, rows)))
+        Ok((counts, Group::new(series, Some(Load::InFlight(in_flight)), Figure::P50, rows)))
     }
 }

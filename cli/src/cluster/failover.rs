@@ -27,7 +27,7 @@ pub struct Arguments {
     #[arg(long)]
     skip_unsafe: bool,
     /// Maximum time to wait for the partitions, in seconds
-    #[arg(long, visible_alias = "wait", value_name = "SECONDS", default_value_t = 120)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     #[arg(value_parser = Seconds::parse::<u64>)]
     wait_seconds: u64,
     #[command(flatten)]

@@ -84,9 +84,7 @@ fn read_others(arguments: &Arguments, own: &BrokerSurvey) -> Result<Vec<BrokerSu
         let told = |error: &dyn std::fmt::Display| CliError::Other(format!("{}: {error}", path.display()));
         let text = std::fs::read_to_string(path).map_err(|error| told(&error))?;
         let document: Value = serde_json::from_str(&text).map_err(|error| told(&error))?;
-        // `--output json` wraps the survey in an envelope, and `--json` does not.
-        let survey = document.get("data").unwrap_or(&document);
-        let other = BrokerSurvey::deserialize(survey).map_err(|error| told(&error))?;
+        let other = BrokerSurvey::deserialize(&document["data"]).map_err(|error| told(&error))?;
         if other.cluster_id != own.cluster_id || other.broker == own.broker {
             return Err(told(&"the file does not come from another broker of this cluster"));
         }

@@ -85,7 +85,7 @@ struct Options {
     #[arg(long)]
     no_wait: bool,
     /// Maximum time to wait, in seconds. After that, the remaining moves continue in the background
-    #[arg(long, visible_alias = "wait", value_name = "SECONDS", default_value_t = 3600)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     #[arg(value_parser = Seconds::parse::<u64>)]
     wait_seconds: u64,
     #[command(flatten)]

@@ -32,9 +32,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 fn summary(Formats { in_use, newest, obstacles }: &Formats) -> String {
-    if in_use.is_empty() {
-        "This broker's release cannot finalize an upgrade. Connect to an upgraded broker.".to_owned()
-    } else if in_use == newest {
+    if in_use == newest {
         format!("The cluster uses the formats of {newest}. No upgrade is in progress.")
     } else if obstacles.is_empty() {
         format!(
@@ -59,6 +57,5 @@ mod tests {
         assert!(text("0.2.0", &[]).contains("No upgrade is in progress"));
         assert!(text("0.1.0", &[]).contains("upgrade --finish"));
         assert!(text("0.1.0", &["broker 2 runs Tidemill 0.1.0"]).contains("yet: broker 2 runs"));
-        assert!(summary(&Formats::default()).contains("Connect to an upgraded broker"));
     }
 }

@@ -55,7 +55,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         .glance::<MeResponse>("/v2/authentication/me")
         .filter(|me| !me.username.is_empty())
     {
-        me if json::is_envelope() => {
+        me if json::is_requested() => {
             let (username, roles) = me.map(|me| (me.username, me.roles)).unzip();
             json::print(json!({"username": username, "roles": roles}))
         }

@@ -62,14 +62,14 @@ fn check_rows(report: &Value) {
 /// Runs a subject and returns its results.
 fn measure(subject: &str, flags: &str) -> Value {
     let folder = Folder::new(&format!("bench-{subject}-{}", flags.len()));
-    let arguments: Vec<&str> = ["bench", subject, "--json", "--page", "page.html"]
+    let arguments: Vec<&str> = ["bench", subject, "--output=json", "--page", "page.html"]
         .into_iter()
         .chain(flags.split_whitespace())
         .collect();
     let done = folder.tidemill(&arguments);
     let complaint = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success(), "{subject} {flags}: {complaint}");
-    let report: Value = serde_json::from_slice(&done.stdout).expect("one JSON object");
+    let report = serde_json::from_slice::<Value>(&done.stdout).expect("one JSON object")["data"].take();
     assert_eq!(report["subject"], subject);
     check_rows(&report);
     assert_eq!(folder.names(), ["page.html"], "nothing else is left");
@@ -126,10 +126,10 @@ fn calls_and_instances_of_a_broker() {
 
 #[test]
 fn long_running_orders_with_a_backlog_and_searches() {
-    let flags = "bench production --json --waiting 50 --rates 2 --seconds 2 --payment-seconds 1 --settings=--partitions=2";
+    let flags = "bench production --output=json --waiting 50 --rates 2 --seconds 2 --payment-seconds 1 --settings=--partitions=2";
     let done = Folder::new("bench-production").tidemill(&flags.split(' ').collect::<Vec<_>>());
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let report: Value = serde_json::from_slice(&done.stdout).expect("one JSON object");
+    let report = serde_json::from_slice::<Value>(&done.stdout).expect("one JSON object")["data"].take();
     for name in ["orders", "steps", "searches"] {
         assert!(number(&rows_of(&report, name)[0]["latency_us"], "p50") > 0.0, "{name}: {report}");
     }
@@ -154,30 +154,10 @@ fn replicated_appends() {
     let appends = rows_of(&report, "appends");
     // So few take less than the kernel counts.
     assert!(appends.len() == 2 && appends[1]["cpu_us"].is_number(), "{report}");
-    // Into a pipe they are lines, as in release 0.1.
-    let folder = Folder::new("bench-lines");
-    let done = folder.tidemill(&[
-        "bench",
-        "replicated",
-        "--brokers",
-        "1",
-        "--in-flight",
-        "1,4",
-        "--total",
-        "4K",
-        "--seconds",
-        "20",
-        "--warmup",
-        "0",
-    ]);
-    let lines = String::from_utf8_lossy(&done.stdout);
-    let lines: Vec<Value> =
-        lines.lines().map(|line| serde_json::from_str(line).expect("an object a line")).collect();
-    assert_eq!(lines.len(), 2, "{}", String::from_utf8_lossy(&done.stderr));
-    for line in lines {
-        assert!((16..30).contains(&line["records"].as_u64().unwrap()), "it ends with the total: {line}");
-        assert!(number(&line, "records_per_s") > 0.0 && number(&line, "floor_p50_us") > 0.0);
-    }
+    assert!(
+        (16..30).contains(&report["counts"][1]["records"].as_u64().unwrap()),
+        "it ends with the total: {report}"
+    );
 }
 
 /// Brokers end with a benchmark that is killed, and their data go.

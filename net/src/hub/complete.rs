@@ -1,7 +1,6 @@
 //! Handles completions of a hub.
 
 use tidemill_core::io::{Completion, Io, IoError, Outcome};
-use tidemill_core::level::Capability;
 
 use super::drive::{CLOSE, CONNECT, RECEIVE, SEND, split};
 use super::link::{Handshake, Role, Sending, State};
@@ -229,7 +228,7 @@ impl PeerHub {
         }
         let link = self.links[usize::from(slot)].as_mut().expect("a greeting link");
         (link.answered_by, link.incarnation) = (welcome.node, welcome.incarnation);
-        if self.gatekeeper.is_some() && welcome.level >= u16::from(Capability::Fencing.level().number()) {
+        if self.gatekeeper.is_some() {
             link.handshake = Handshake::AfterWelcome(welcome);
             return true;
         }

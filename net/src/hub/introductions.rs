@@ -34,7 +34,7 @@ impl PeerHub {
             return self.send_through(relay, (node, 0, KIND_INTRODUCTION), &[&body]);
         }
         let slot = self.route(node, 0)?;
-        // A new connection starts with a current one, and may lead to an earlier release.
+        // A new connection starts with a current one.
         match self.links[usize::from(slot)].as_ref().is_some_and(|link| link.lease.is_some()) {
             true => self.enqueue(node, 0, KIND_INTRODUCTION, &[&body]),
             false => Ok(()),

@@ -31,6 +31,7 @@ use crate::counters::HubCounters;
 use crate::frame::{CONTROL_KIND_FIRST, FrameHeader};
 use crate::gatekeeper::{Gatekeeper, HELLO_INTRODUCES};
 use crate::hello::{Hello, Welcome};
+use crate::inquiry::PROBE_LINK;
 use crate::limits::{BODY_BYTES_MAX, LINK_COUNT_MAX};
 use crate::tls::{PeerTls, Session};
 use link::{Handshake, Link, Role, State};
@@ -131,7 +132,7 @@ impl PeerHub {
             gatekeeper: None,
             has_relays: false,
             received: Vec::new(),
-            level: AgreedLevel::new(Level::RELEASE_0_1),
+            level: AgreedLevel::new(Level::OLDEST),
             next_release_warning_ns: 0,
             random: Random::new(incarnation ^ u64::from(settings.shard) << 48),
             counters: HubCounters::default(),
@@ -148,7 +149,7 @@ impl PeerHub {
         self
     }
 
-    /// Refuses brokers that do not know the agreed formats. Those before the previous release are always refused.
+    /// Refuses brokers that do not know the agreed formats.
     pub fn with_level(mut self, level: AgreedLevel) -> Self {
         self.level = level;
         self
@@ -156,7 +157,7 @@ impl PeerHub {
 
     /// Whether a broker with this level can read what is sent here. If not, that is logged from time to time.
     fn is_readable_for(&mut self, node: u32, level: u16) -> bool {
-        let needed = self.level.get().max(Level::OLDEST_PEER);
+        let needed = self.level.get();
         if level >= u16::from(needed.number()) {
             return true;
         }
@@ -165,8 +166,8 @@ impl PeerHub {
             let broker = BrokerId::of_node(node).map(BrokerId::get);
             tracing::error!(
                 broker,
-                "refusing a broker that runs an older release: this cluster needs Tidemill {needed} or later; to skip a release, \
-                 stop all brokers before you upgrade them"
+                "refusing a broker that runs an older release: this cluster needs Tidemill {needed} or later; stop that broker, \
+                 and start it with this release"
             );
         }
         false
@@ -231,7 +232,7 @@ impl PeerHub {
         if hello.cluster_id != self.settings.cluster_id {
             return Err(AdoptError::Cluster);
         }
-        if !self.is_readable_for(hello.node, hello.level) {
+        if hello.link == PROBE_LINK || !self.is_readable_for(hello.node, hello.level) {
             return Err(AdoptError::Release);
         }
         let role = Role::Inbound { node: hello.node, shard: hello.shard, link: hello.link };

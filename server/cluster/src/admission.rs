@@ -33,7 +33,7 @@ pub struct Admission {
     pub lineage: Lineage,
     /// Whether every partition has had a leader. Until then, a restored cluster may need the data of the new broker's restore.
     pub has_started: bool,
-    /// The responding broker. Release 0.4 omits this and the next field.
+    /// The responding broker.
     #[serde(default)]
     pub responder: Option<BrokerId>,
     /// The partitions in which its replicas vote.
@@ -136,10 +136,10 @@ impl ClusterView {
         if defaults_to_first && !self.is_alive(BrokerId::FIRST) {
             return Ok(BrokerId::FIRST);
         }
-        if !catalog.has_metadata() {
-            return Err("it assigns node IDs only while partition 1 has a leader, and after `tidemill cluster upgrade \
-                        --finish`; or set --node-id"
-                .to_owned());
+        if !catalog.is_confirmed() {
+            return Err(
+                "it assigns node IDs only while partition 1 has a leader; or set --node-id".to_owned()
+            );
         }
         let is_free = |id: &BrokerId| {
             !placement.has_had(*id)
@@ -184,7 +184,7 @@ mod tests {
         let commit = |command: Vec<u8>| {
             let value = MetadataValue::take(&command).unwrap();
             let revision = value.revision + 1;
-            let metadata = Some(Metadata::new(revision, [MetadataValue { revision, ..value }]));
+            let metadata = Metadata::new(revision, [MetadataValue { revision, ..value }]);
             view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
         };
         let request = |peer_address| {
@@ -192,7 +192,7 @@ mod tests {
             view.admit(&inquiry, "", commit).ok().and_then(|it| it.node_id).map(BrokerId::get)
         };
         assert_eq!([request("wiped:1"), request("a:1"), request("a:1")], [Some(1), None, None]);
-        view.catalog().confirm(true);
+        view.catalog().confirm();
         assert_eq!(["joined:1", "joined:1"].map(request), [None, None], "it is running");
         assert_eq!(["a:1", "b:1", "b:1", "a:1"].map(request), [None, None, Some(5), Some(4)]);
         view.set_peers(vec![peer(3, MemberState::Alive, "joined:1"), peer(4, MemberState::Alive, "moved:1")]);

@@ -6,7 +6,6 @@
 
 use serde::Deserialize;
 use tidemill_core::ids::BrokerId;
-use tidemill_core::level::Capability;
 use tidemill_record::{ChangeCause, TopicStage};
 
 use crate::zone_changes::{factor_of, set_factor};
@@ -35,16 +34,11 @@ impl ClusterView {
     /// Selects the growths to cancel.
     ///
     /// # Errors
-    /// The topic does not exist, or the cluster does not use the formats of release 0.4.
+    /// The topic does not exist.
     pub fn plan_growth_cancellation(
         &self,
         request: &CancelRequest,
     ) -> Result<GrowthCancellation, ChangeError> {
-        if !self.level().has(Capability::ChangeCancellation) {
-            return Err(ChangeError::Invalid(
-                "cancelling a change needs the formats of release 0.4; run `tidemill cluster upgrade --finish`".into(),
-            ));
-        }
         let mut ranges = self.created_topics();
         if let Some(name) = &request.topic {
             ranges.retain(|range| range.name == *name);
@@ -123,7 +117,6 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_core::level::Level;
 
     use tidemill_core::ids::PartitionId;
     use tidemill_net::gossip::MemberState;
@@ -135,7 +128,6 @@ mod tests {
     fn cluster() -> (ClusterView, ReplicaPlacement) {
         let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), BrokerId(0), 1);
         let view = ClusterView::new("h0:26500".into(), map);
-        view.level().raise(Level::LATEST);
         set_alive(&view, &[1, 2, 3]);
         (view, ReplicaPlacement::with_initial_brokers(3))
     }

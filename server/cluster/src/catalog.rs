@@ -15,7 +15,7 @@ use std::time::Duration;
 use crate::Topic;
 use tidemill_core::background::locked;
 use tidemill_core::invariant::{Violation, ensure};
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::level::Level;
 use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
 
 use super::{ClusterRow, Metadata, ReplicaPlacement, SharedSettings};
@@ -35,8 +35,8 @@ pub struct CatalogContents {
     pub changes: Vec<ClusterRow>,
     /// All partition ranges except the initial one of the default topic.
     pub topics: Vec<Topic>,
-    /// `None` in a frame from a leader that does not use the formats of release 0.4.
-    pub metadata: Option<Metadata>,
+    /// The metadata store.
+    pub metadata: Metadata,
     /// A term of partition 1 in which all rows were committed already; 0 if it is unknown.
     pub term: u64,
 }
@@ -58,11 +58,11 @@ impl CatalogContents {
             };
             row.change <= last_change && self.changes.iter().any(|it| it == row || is_replaced(it))
         };
-        let revision = |contents: &Self| contents.metadata.as_ref().map_or(0, Metadata::revision);
+
         earlier.changes.iter().all(has_change)
             && self.common_topic_count(&earlier.topics) == earlier.topics.len()
             && self.topics.iter().zip(&earlier.topics).all(|(own, other)| own.stage >= other.stage)
-            && revision(self) >= revision(earlier)
+            && self.metadata.revision() >= earlier.metadata.revision()
     }
 }
 
@@ -76,7 +76,6 @@ pub struct Catalog {
     change: AtomicU64,
     metadata_revision: AtomicU64,
     is_confirmed: AtomicBool,
-    has_metadata: AtomicBool,
     settings: Arc<SharedSettings>,
 }
 
@@ -118,27 +117,18 @@ impl Catalog {
             change,
             metadata_revision: AtomicU64::new(0),
             is_confirmed: AtomicBool::new(false),
-            has_metadata: AtomicBool::new(false),
             settings: Arc::default(),
         }
     }
 
-    /// Notes that the catalog has caught up with the leader of partition 1, and whether that leader has a metadata store.
-    pub fn confirm(&self, has_metadata: bool) {
-        if !self.is_confirmed() || (has_metadata && !self.has_metadata()) {
+    /// Notes that the catalog has caught up with the leader of partition 1.
+    pub fn confirm(&self) {
+        if !self.is_confirmed() {
             let known = locked(&self.known);
-            if has_metadata {
-                self.settings.learn(&known.metadata);
-            }
-            self.has_metadata.fetch_or(has_metadata, Ordering::AcqRel);
+            self.settings.learn(&known.metadata);
             self.is_confirmed.store(true, Ordering::Release);
             self.grown.notify_all();
         }
-    }
-
-    /// Whether a leader that uses the formats of release 0.4 has confirmed the catalog.
-    pub fn has_metadata(&self) -> bool {
-        self.has_metadata.load(Ordering::Acquire)
     }
 
     /// The metadata entries. They are empty or outdated until the catalog is confirmed.
@@ -173,11 +163,11 @@ impl Catalog {
             return false;
         }
         self.learn_changes(contents.changes);
-        if let Some(metadata) = contents.metadata {
-            let mut known = locked(&self.known);
+        {
+            let (mut known, metadata) = (locked(&self.known), contents.metadata);
             if metadata.revision() > known.metadata.revision() {
                 self.metadata_revision.store(metadata.revision(), Ordering::Release);
-                if self.has_metadata() {
+                if self.is_confirmed() {
                     self.settings.learn(&metadata);
                 }
                 known.metadata = Arc::new(metadata);
@@ -194,7 +184,7 @@ impl Catalog {
             known.unverified.get_or_insert_with(|| CatalogContents {
                 changes: known.placement.rows().cloned().collect(),
                 topics: known.topics.clone(),
-                metadata: Some(Metadata::clone(&known.metadata)),
+                metadata: Metadata::clone(&known.metadata),
                 term: known.term,
             });
             known.term = contents.term;
@@ -276,7 +266,6 @@ impl Catalog {
                 && self.change() == known.placement.change()
         );
         ensure!(self.len() == known.topics.len());
-        ensure!(self.is_confirmed() || !self.has_metadata());
         ensure!(known.topics.is_sorted_by(|first, second| first.end() <= second.first_partition));
         ensure!(known.topics.last().is_none_or(|last| last.end() == known.end), known.end);
         known.metadata.validate()
@@ -367,7 +356,7 @@ impl Catalog {
     }
 
     /// Encodes the catalog for another broker: changes of the cluster, topics and metadata, each row after its length.
-    pub fn encode(&self, level: Level, term: u64) -> Vec<u8> {
+    pub fn encode(&self, term: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
         let known = locked(&self.known);
         for row in known.placement.rows() {
@@ -376,16 +365,11 @@ impl Catalog {
         for topic in &known.topics {
             put_behind_length(&mut bytes, 0, |bytes| topic.to_record().put(bytes));
         }
-        if level.has(Capability::MetadataStore) {
-            let store =
-                MetadataValue { revision: known.metadata.revision() as i64, ..MetadataValue::default() };
-            for value in std::iter::once(store).chain(known.metadata.values()) {
-                put_behind_length(&mut bytes, METADATA_FLAG, |bytes| value.put(bytes));
-            }
+        let store = MetadataValue { revision: known.metadata.revision() as i64, ..MetadataValue::default() };
+        for value in std::iter::once(store).chain(known.metadata.values()) {
+            put_behind_length(&mut bytes, METADATA_FLAG, |bytes| value.put(bytes));
         }
-        if level.has(Capability::Fencing) {
-            put_behind_length(&mut bytes, TERM_FLAGS, |bytes| bytes.extend_from_slice(&term.to_le_bytes()));
-        }
+        put_behind_length(&mut bytes, TERM_FLAGS, |bytes| bytes.extend_from_slice(&term.to_le_bytes()));
         bytes
     }
 
@@ -408,7 +392,7 @@ impl Catalog {
             bytes = rest;
         }
         let mut values = values.into_iter();
-        let metadata = values.next().map(|store| Metadata::new(store.revision, values));
+        let metadata = Metadata::new(values.next()?.revision, values);
         Some(CatalogContents { changes, topics, metadata, term })
     }
 }
@@ -480,25 +464,22 @@ mod tests {
         let rows = vec![roster, moved];
         catalog.learn_changes(rows.clone());
         assert_eq!(catalog.change(), 2);
-        let bytes = catalog.encode(Level::RELEASE_0_3, 0);
-        let mut contents =
-            CatalogContents { changes: rows, topics: catalog.topics(), metadata: None, term: 0 };
+        let bytes = catalog.encode(0);
+        let mut contents = CatalogContents {
+            changes: rows,
+            topics: catalog.topics(),
+            metadata: Metadata::default(),
+            term: 0,
+        };
         assert_eq!(Catalog::decode(&bytes).as_ref(), Some(&contents));
-        assert_eq!(Catalog::decode(&[]), Some(CatalogContents::default()));
+        assert_eq!(Catalog::decode(&[]), None);
         for length in 1..bytes.len() {
             let cut = Catalog::decode(&bytes[..length]);
-            assert!(cut.is_none_or(|it| it.changes.len() + it.topics.len() < 4), "cut at {length}");
+            assert!(cut.is_none_or(|it| it == contents), "cut at {length}");
         }
-        contents.metadata = Some(Metadata::new(9, [MetadataValue { name: "a", revision: 4, content: "b" }]));
+        contents.metadata = Metadata::new(9, [MetadataValue { name: "a", revision: 4, content: "b" }]);
         catalog.learn_contents(contents.clone(), false);
-        catalog.learn_contents(
-            CatalogContents { metadata: Some(Metadata::new(8, [])), ..contents.clone() },
-            false,
-        );
-        assert_eq!(
-            Catalog::decode(&catalog.encode(Level::RELEASE_0_4, 0)),
-            Some(contents),
-            "the newer one stays"
-        );
+        catalog.learn_contents(CatalogContents { metadata: Metadata::new(8, []), ..contents.clone() }, false);
+        assert_eq!(Catalog::decode(&catalog.encode(0)), Some(contents), "the newer one stays");
     }
 }

@@ -2,7 +2,6 @@
 
 use serde::Deserialize;
 use tidemill_core::ids::BrokerId;
-use tidemill_core::level::Capability;
 use tidemill_net::gossip::MemberState;
 use tidemill_record::ChangeCause;
 use tidemill_record::limits::REPLICAS_MAX;
@@ -10,7 +9,7 @@ use tidemill_record::limits::REPLICAS_MAX;
 use crate::zone_changes::set_factor;
 use crate::{BROKER_COUNT_MAX, ClusterRow, ClusterView, Layout, Release, ReplicaPlacement, Topic, joined};
 
-/// A change of the cluster. Fields that are not set keep their values. Release 0.4 refuses unknown fields even if they are null.
+/// A change of the cluster. Fields that are not set keep their values.
 #[derive(Clone, Debug, Default, Deserialize, serde::Serialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ChangeRequest {
@@ -99,13 +98,6 @@ impl ClusterView {
         }
         let deleted: Vec<Topic> = self.catalog().topics().into_iter().filter(Topic::is_deleted).collect();
         layout.factors.retain(|(first, ..)| !deleted.iter().any(|topic| topic.range().contains(first)));
-        let is_growing_from_one = self.map().distribution().broker_count() == 1;
-        if !self.level().has(Capability::Layouts) && (is_growing_from_one || !layout.is_default()) {
-            return Err(ChangeError::Invalid(
-                "this change needs the formats of release 0.3; run `tidemill cluster upgrade --finish`"
-                    .into(),
-            ));
-        }
         for topic in &topics {
             let (name, count) = (&topic.name, brokers.len());
             let factor = layout.factor(topic.first(), topic.replication_factor);
@@ -137,8 +129,6 @@ impl ClusterView {
         layout: Layout,
         cause: ChangeCause,
     ) -> ClusterRow {
-        let cause =
-            if self.level().has(Capability::ChangeCancellation) { cause } else { ChangeCause::Unknown };
         ClusterRow { change: placement.change(), brokers, layout, cause, ..ClusterRow::default() }
     }
 
@@ -253,9 +243,7 @@ impl ClusterView {
         };
         match brokers.iter().map(zone).collect::<Result<Vec<String>, BrokerId>>() {
             Ok(zones) if has_zones => Ok(zones),
-            Ok(zones) if self.level().has(Capability::Layouts) && zones.iter().any(|it| *it != zones[0]) => {
-                Ok(zones)
-            }
+            Ok(zones) if zones.iter().any(|it| *it != zones[0]) => Ok(zones),
             Err(broker) if has_zones => Err(ChangeError::Invalid(format!(
                 "the cluster uses zones; restart broker {broker} with --zone"
             ))),

@@ -52,7 +52,7 @@ pub struct GossipDriver {
     contacts: Vec<String>,
     keep: Sender<Vec<Member>>,
     told_version: Option<(u64, DiskHealth)>,
-    announced: (Level, bool, Option<Announcement>),
+    announced: (Level, Option<Announcement>),
     has_unsaved_members: bool,
     next_status_ms: u64,
     next_report_ms: u64,
@@ -66,7 +66,7 @@ impl GossipDriver {
         let GossipSettings { shape_id, mut me, mut contacts, known, seed, keep } = settings;
         contacts.retain(|contact| *contact != me.peer_address);
         // In this order, a change in between is announced later.
-        let announced = (view.level().get(), view.map().placement_change() > 0, view.candidate());
+        let announced = (view.level().get(), view.candidate());
         let cluster_id = view.cluster_id();
         me.version = view.announced_release();
         let settings = Settings::new(cluster_id ^ shape_id, me, contacts.clone(), seed);
@@ -159,8 +159,7 @@ impl GossipDriver {
     }
 
     fn publish_status(&mut self) {
-        let current =
-            (self.view.level().get(), self.view.map().placement_change() > 0, self.view.candidate());
+        let current = (self.view.level().get(), self.view.candidate());
         if std::mem::replace(&mut self.announced, current) != current {
             let release = self.view.announced_release();
             // Under the candidates' ID, a member's version would look like that of an existing cluster.

@@ -1,7 +1,6 @@
 //! Plans the partitions that an operator adds to a topic, or refuses them.
 
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::TopicStage;
 
@@ -33,12 +32,6 @@ impl ClusterView {
             Some(0) => return Ok(None),
             Some(count) => count,
         };
-        if !self.level().has(Capability::TopicChanges) {
-            return Err(ChangeError::Invalid(
-                "adding partitions needs the formats of release 0.3; run `tidemill cluster upgrade --finish`"
-                    .into(),
-            ));
-        }
         if ranges().any(|range| range.stage < TopicStage::Active) {
             return Err(ChangeError::Invalid(format!(
                 "the topic '{name}' is still growing to {current} partitions; wait until that is complete"

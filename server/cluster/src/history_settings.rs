@@ -7,14 +7,13 @@
 //! therefore never deletes or exposes data. The mode is always inherited, because omitting it has never changed it.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::Capability;
 use tidemill_record::masks::{Masks, RemovedMasks};
 
 use crate::{
@@ -143,7 +142,8 @@ fn flag_of(setting: OnlineSetting, values: &SettingValues) -> Option<&String> {
     values.get(setting.name()).filter(|_| !inherits)
 }
 
-/// Release 0.4 omits the settings of the history from its registration. A broker that has none, as in the simulator, has no vote.
+/// A registration that release 0.4 has left omits the settings of the history. A broker that has none, as in the simulator,
+/// has no vote.
 fn registers_votes(registration: &SettingValues) -> bool {
     registration.contains_key(INHERITS_KEY) || !registration.contains_key("auth")
 }
@@ -154,8 +154,6 @@ pub(crate) struct Inheritance {
     inherited: SettingValues,
     /// The registrations of the other members; an empty one if it is unknown.
     peers: Vec<SettingValues>,
-    /// The flags of members that run release 0.4, which does not register them.
-    requested: BTreeMap<BrokerId, SettingValues>,
     is_pending: bool,
     /// Whether this process was started without a history.
     lacks_history: bool,
@@ -278,16 +276,6 @@ impl SharedSettings {
             .then_some(SettingsRecord { flags, inherited: inheritance.inherited })
     }
 
-    /// Notes the settings that a member of release 0.4 was given.
-    pub fn set_requested(&self, broker: BrokerId, given: &SettingValues) {
-        let flag = |it: OnlineSetting| {
-            let value = given.get(it.name())?;
-            Some((it.name().to_owned(), if it.is_list() { pattern_list(value) } else { value.clone() }))
-        };
-        let flags = OnlineSetting::INHERITED.into_iter().filter_map(flag).collect();
-        locked(&self.inheritance).requested.insert(broker, flags);
-    }
-
     /// Records that this process has no history.
     pub fn set_lacks_history(&self) {
         locked(&self.inheritance).lacks_history = true;
@@ -350,23 +338,11 @@ impl ClusterView {
     pub fn count_votes(&self) -> bool {
         let (metadata, placement) = (self.catalog().metadata(), self.catalog().placement());
         let others = Vec::from_iter(placement.brokers().iter().copied().filter(|it| *it != self.broker_id()));
-        let requested = locked(&self.settings().inheritance).requested.clone();
-        let votes = |id: &BrokerId| {
-            let registered = self.settings_of(*id)?;
-            if registers_votes(&registered) { Some(registered) } else { requested.get(id).cloned() }
-        };
+        let votes = |id: &BrokerId| self.settings_of(*id).filter(registers_votes);
         let is_complete = others.iter().all(|id| votes(id).is_some() || !self.is_reachable_broker(*id));
         let peers = Vec::from_iter(others.iter().map(|id| votes(id).unwrap_or_default()));
         self.settings().change_inheritance(|it| (it.inherited, it.peers) = (inherited(&metadata), peers));
         is_complete
-    }
-
-    /// The members whose votes must be requested, because they run release 0.4; `None` once no such member can return.
-    pub fn unregistered_voters(&self) -> Option<Vec<BrokerId>> {
-        let is_unregistered = |id: &BrokerId| self.settings_of(*id).is_some_and(|it| !registers_votes(&it));
-        let members = self.catalog().placement().brokers().to_vec().into_iter();
-        (!self.level().has(Capability::InheritedSettings))
-            .then(|| members.filter(|id| *id != self.broker_id() && is_unregistered(id)).collect())
     }
 
     /// The METADATA PUT command that stores the result of [`Self::count_votes`]; `None` if the store has it. Without
@@ -408,7 +384,7 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_core::level::Level;
+
     use tidemill_core::time::Clock;
     use tidemill_net::gossip::RoleKind;
     use tidemill_record::masks::Shown;
@@ -532,17 +508,16 @@ mod tests {
     fn a_mask_that_is_removed_before_the_reconciler_runs_still_hides_older_records() {
         let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
         let view = Arc::new(ClusterView::new(String::new(), map));
-        view.level().raise(Level::RELEASE_0_4);
         view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
         view.leaders().note(PartitionId::FIRST, BrokerId(0), 1);
-        view.catalog().confirm(true);
+        view.catalog().confirm();
         let committer = Arc::clone(&view);
         let commit = move |command: Vec<u8>| {
             let (old, put) = (committer.catalog().metadata(), MetadataValue::take(&command).unwrap());
             let revision = old.revision() as i64 + 1;
             let kept = old.values().filter(|it| it.name != put.name);
             let values = kept.chain((!put.content.is_empty()).then_some(MetadataValue { revision, ..put }));
-            let metadata = Some(Metadata::new(revision, values));
+            let metadata = Metadata::new(revision, values);
             committer.catalog().learn_contents(CatalogContents { metadata, ..Default::default() }, false);
         };
         let writer = MetadataWriter::new(Arc::clone(&view), commit, Clock::system());

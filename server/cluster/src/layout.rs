@@ -49,7 +49,7 @@ impl Layout {
             && self.factors.iter().all(|(_, _, factor)| *factor > 0)
     }
 
-    /// Whether releases before 0.3 can read it.
+    /// Whether it has no zones and no changed factors.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

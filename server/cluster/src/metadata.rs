@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use tidemill_core::ids::PartitionId;
 use tidemill_core::invariant::{Violation, ensure};
-use tidemill_core::level::Capability;
 use tidemill_core::time::Clock;
 use tidemill_record::frame::encoded;
 use tidemill_record::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_STORE_BYTES_MAX};
@@ -111,9 +110,6 @@ pub enum MetadataError {
     /// The entry that the change refers to does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// Brokers of an earlier release could not read the change.
-    #[error("this change needs the formats of release 0.4; run `tidemill cluster upgrade --finish`")]
-    UpgradeUnfinished,
     /// Nothing was changed, and a retry may succeed.
     #[error("partition 1, which stores the cluster's configuration, has no leader; nothing was changed")]
     Unavailable,
@@ -184,9 +180,6 @@ impl MetadataUpdate {
         &mut self,
         change: impl FnOnce(&Metadata) -> Result<String, MetadataError>,
     ) -> Result<UpdateStep, MetadataError> {
-        if !self.view.level().has(Capability::MetadataStore) {
-            return Err(MetadataError::UpgradeUnfinished);
-        }
         let (metadata, now_ns) = (self.view.catalog().metadata(), self.clock.monotonic_ns());
         if self.barrier.take_if(|barrier| metadata.get(BARRIER_ENTRY) == Some(barrier)).is_some() {
             self.sent = None;
@@ -272,7 +265,6 @@ impl MetadataWriter {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_core::level::Level;
 
     use tidemill_core::ids::BrokerId;
     use tidemill_core::time::{SimulatedTime, Timestamp};
@@ -286,10 +278,9 @@ mod tests {
     fn start() -> (MetadataUpdate, SimulatedTime) {
         let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
         let view = Arc::new(ClusterView::new(String::new(), map));
-        view.level().raise(Level::RELEASE_0_4);
         view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
         view.leaders().note(PartitionId::FIRST, BrokerId(0), 1);
-        view.catalog().confirm(true);
+        view.catalog().confirm();
         let (clock, time) = Clock::simulated(Timestamp(1));
         let update = MetadataUpdate::new(view, clock, "a");
         learn(&update, "a", "old");
@@ -300,7 +291,7 @@ mod tests {
         let mut metadata = Metadata::clone(&update.view.catalog().metadata());
         metadata.revision += 1;
         metadata.entries.insert(name.to_owned(), (metadata.revision, content.to_owned()));
-        let contents = CatalogContents { metadata: Some(metadata), ..CatalogContents::default() };
+        let contents = CatalogContents { metadata, ..CatalogContents::default() };
         update.view.catalog().learn_contents(contents, false);
     }
 

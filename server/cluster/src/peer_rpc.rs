@@ -38,7 +38,7 @@ pub enum ServiceId {
     History,
     /// The steps of a backup. Its requests start with the byte 1.
     Backup,
-    /// Searches in the audit log. Its requests start with the byte 2.
+    /// Reserves the byte 2.
     Audit,
     /// Copies of a partition's history. Its requests start with the byte 3.
     HistoryCopy,
@@ -48,7 +48,7 @@ pub enum ServiceId {
     Exporters,
     /// The effective settings of a broker. Its requests start with the byte 6.
     Settings,
-    /// Lookups by key in the history, from feature level 0.5 on. Its requests start with the byte 7.
+    /// Lookups by key in the history. Its requests start with the byte 7.
     Lookup,
     /// The current state of a broker's replicas. Its requests start with the byte 8, and release 0.5 refuses them.
     Replicas,

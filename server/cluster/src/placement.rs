@@ -131,7 +131,7 @@ impl ReplicaPlacement {
     /// The initial placement in a cluster of `broker_count` brokers.
     pub fn with_initial_brokers(broker_count: u32) -> Self {
         let initial_members = BrokerId::below(broker_count).collect();
-        let level = Level::RELEASE_0_1;
+        let level = Level::OLDEST;
         Self { initial_members, rosters: Vec::new(), moved: BTreeMap::new(), change: 0, level }
     }
 

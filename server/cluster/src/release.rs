@@ -1,8 +1,8 @@
-//! The releases of brokers, which they tell by gossip: `0.2.0`, and `0.2.0+0.2.0` once the broker uses the formats of
-//! 0.2.0. A broker with a zone appends it, as in `0.3.0+0.3.0+west`. A broker that has stored a change of the
-//! cluster then appends `+changed`, after an empty zone if it has none, and a candidate appends `+new=TOKEN-PROPOSAL`.
+//! The releases of brokers, which they tell by gossip: `0.6.0+0.5.0` for a broker of 0.6.0 that uses the formats of 0.5.0. A
+//! broker with a zone appends it, as in `0.5.0+0.5.0+west`. A candidate then appends `+new=TOKEN-PROPOSAL`,
+//! after an empty zone if it has none. Other flags are ignored.
 
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::level::Level;
 use tidemill_net::gossip::Member;
 use tidemill_record::value::is_zone_name;
 
@@ -19,8 +19,6 @@ pub struct Release {
     pub agreed: Level,
     /// Its zone.
     pub zone: Option<String>,
-    /// Whether it has stored a change of the cluster.
-    pub has_changes: bool,
     /// Its announcement, while it belongs to no cluster.
     pub candidate: Option<Announcement>,
 }
@@ -33,10 +31,7 @@ impl crate::ClusterView {
             let release = Release::own(agreed, Some(self.zone().unwrap_or_default()));
             return format!("{release}+new={token:x}-{proposal:x}");
         }
-        if self.map().placement_change() == 0 || !agreed.has(Capability::Layouts) {
-            return Release::own(agreed, self.zone());
-        }
-        Release::own(agreed, Some(self.zone().unwrap_or_default())) + "+changed"
+        Release::own(agreed, self.zone())
     }
 }
 
@@ -46,7 +41,6 @@ impl Release {
         let version = env!("CARGO_PKG_VERSION");
         match zone {
             Some(zone) => format!("{version}+{agreed}+{zone}"),
-            None if agreed == Level::RELEASE_0_1 => version.to_owned(),
             None => format!("{version}+{agreed}"),
         }
     }
@@ -63,7 +57,6 @@ impl Release {
         });
         Self {
             candidate,
-            has_changes: flags.split('+').any(|flag| flag == "changed"),
             zone: is_zone_name(zone).then(|| zone.to_owned()),
             version: version.to_owned(),
             known: Level::of_release(version),
@@ -87,8 +80,8 @@ mod tests {
                 Release::of(&Member { version: version.to_owned(), ..member });
             (known, agreed)
         };
-        assert_eq!(of("0.1.0"), (Level::RELEASE_0_1, Level::RELEASE_0_1));
-        assert_eq!(of(&Release::own(Level::RELEASE_0_1, None)), (Level::LATEST, Level::RELEASE_0_1));
+        assert!(of("0.4.0+0.4.0").0 < Level::OLDEST);
+        assert_eq!(of(&Release::own(Level::OLDEST, None)), (Level::LATEST, Level::OLDEST));
         assert_eq!(of(&Release::own(Level::LATEST, Some("west"))), (Level::LATEST, Level::LATEST));
     }
 }

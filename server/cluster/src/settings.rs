@@ -220,7 +220,7 @@ impl ClusterView {
     pub fn logs_job_variables(&self) -> bool {
         let settings = self.settings();
         // Without a confirmed metadata store, this broker may not know all sinks.
-        !self.catalog().has_metadata()
+        !self.catalog().is_confirmed()
             || settings.logs_job_variables.load(Ordering::Relaxed)
             || settings.sinks_revision.load(Ordering::Relaxed)
                 != settings.revision_without_activations.load(Ordering::Relaxed)
@@ -288,7 +288,7 @@ mod tests {
         view.settings().set_own([(setting.name().to_owned(), "5".to_owned())].into());
         let commit = |revision, entries: &[(&str, &str)]| {
             let values = entries.iter().map(|(name, content)| MetadataValue { name, revision, content });
-            let metadata = Some(Metadata::new(revision, values));
+            let metadata = Metadata::new(revision, values);
             view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
             (view.is_agreed(setting), view.differing_settings().len(), view.settings().seconds(setting))
         };
@@ -299,7 +299,7 @@ mod tests {
         assert_eq!(view.register_settings(&view.catalog().metadata()), None);
         let entries = [("brokers/1", other.as_str()), (&setting.entry(), "9")];
         assert_eq!(commit(3, &entries), (false, 1, Some(5)), "an unconfirmed override may be outdated");
-        view.catalog().confirm(true);
+        view.catalog().confirm();
         assert_eq!(commit(4, &entries), (true, 0, Some(9)));
     }
 }

@@ -11,7 +11,6 @@ use std::sync::{Arc, Mutex};
 
 use tidemill_core::background::locked;
 use tidemill_core::ids::{Key, PartitionId};
-use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{TopicStage, partition_of_key, slots};
@@ -192,7 +191,6 @@ pub struct TopicDirectory {
     broker_count: AtomicU32,
     partition_count_max: u32,
     capacity: Option<Capacity>,
-    level: AgreedLevel,
     settings: Arc<SharedSettings>,
     is_complete: AtomicBool,
     may_have_host_limits: AtomicBool,
@@ -213,7 +211,6 @@ impl TopicDirectory {
             broker_count: AtomicU32::new(1),
             partition_count_max: PARTITION_COUNT_MAX as u32,
             capacity: None,
-            level: AgreedLevel::default(),
             settings: Arc::default(),
             is_complete: AtomicBool::new(true),
             may_have_host_limits: AtomicBool::new(true),
@@ -237,12 +234,6 @@ impl TopicDirectory {
         self.capacity.as_ref()
     }
 
-    /// Shares the formats that the cluster has agreed on.
-    #[must_use]
-    pub fn with_level(self, level: AgreedLevel) -> Self {
-        Self { level, ..self }
-    }
-
     /// Shares the cluster's settings.
     #[must_use]
     pub fn with_settings(self, settings: Arc<SharedSettings>) -> Self {
@@ -252,11 +243,6 @@ impl TopicDirectory {
     /// The settings that must be the same on all brokers.
     pub fn settings(&self) -> &SharedSettings {
         &self.settings
-    }
-
-    /// The formats that all brokers can read.
-    pub fn level(&self) -> Level {
-        self.level.get()
     }
 
     /// Whether the directory has caught up with the catalog since the start. Until then, a missing topic may exist.

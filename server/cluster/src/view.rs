@@ -119,9 +119,7 @@ impl ClusterView {
         let room = shards.saturating_mul(SHARD_PARTITION_COUNT_MAX).min(PARTITION_COUNT_MAX as u32);
         let placement = map.placement().clone();
         let level = AgreedLevel::new(placement.level());
-        let topic_directory = TopicDirectory::new(topic)
-            .with_limits(placement.brokers().len() as u32, room)
-            .with_level(level.clone());
+        let topic_directory = TopicDirectory::new(topic).with_limits(placement.brokers().len() as u32, room);
         let catalog = Arc::new(Catalog::new(default.partition_count(), placement));
         let default = Topic::default_one(default.partition_count(), default.replication_factor());
         let capacity = Capacity { catalog: Arc::clone(&catalog), broker: map.broker_id(), default };

@@ -94,7 +94,7 @@ pub(crate) fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
 #[cfg(test)]
 mod tests {
     use tidemill_core::ids::PartitionId;
-    use tidemill_core::level::Level;
+
     use tidemill_net::gossip::MemberState;
 
     use super::*;
@@ -104,7 +104,6 @@ mod tests {
     fn two_zones() -> (ClusterView, ReplicaPlacement, Layout) {
         let map = PartitionMap::new(Distribution::new(4, 1, 4).unwrap(), BrokerId(0), 1);
         let view = ClusterView::new("h0:26500".into(), map);
-        view.level().raise(Level::LATEST);
         view.set_peers((1..=3).map(|broker| test_peer(broker, MemberState::Alive, Vec::new())).collect());
         let names = |text: &str| text.chars().map(String::from).collect::<Vec<_>>();
         let layout = Layout { zones: names("aabb"), preferred_zones: names("ba"), ..Layout::default() };

@@ -234,9 +234,9 @@ impl Identity {
         }
         let unnamed = if cluster_size > 1 { CLUSTER_NAME_DEFAULT } else { "" };
         let cluster_name = wanted.cluster_name.clone().unwrap_or_else(|| unnamed.to_owned());
-        // A broker with peers may have lost its disk, and its cluster may use the formats of any release.
+        // A broker with peers may have lost its disk, and its cluster may use the formats of an earlier release.
         let (level, cluster_id, bootstrap) = match is_clustered || wanted.accepts_peers {
-            true => (Level::RELEASE_0_1, cluster_id_of(&cluster_name), BootstrapRecord::of_candidate(random)),
+            true => (Level::OLDEST, cluster_id_of(&cluster_name), BootstrapRecord::of_candidate(random)),
             false => (Level::LATEST, storable(random), BootstrapRecord::of_initial_member()),
         };
         let identity = Self {

@@ -1,5 +1,5 @@
-//! The key `format` of `tidemill.toml`. It is 1 for the formats of release 0.1, and otherwise a string that names the
-//! required release. Release 0.1 expects a number, and prints the string in its error.
+//! The key `format` of `tidemill.toml`: a string that names the required release. Release 0.1 wrote the number 1, and prints the
+//! string in its error.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -10,7 +10,7 @@ const FIRST: u32 = 1;
 const NEEDS: &str = "needs Tidemill ";
 const OR_LATER: &str = " or later";
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(untagged)]
 enum Stored {
     Number(u32),
@@ -18,16 +18,12 @@ enum Stored {
 }
 
 pub fn serialize<S: Serializer>(level: &Level, serializer: S) -> Result<S::Ok, S::Error> {
-    let stored = match *level {
-        Level::RELEASE_0_1 => Stored::Number(FIRST),
-        level => Stored::Text(format!("{NEEDS}{level}{OR_LATER}")),
-    };
-    stored.serialize(serializer)
+    format!("{NEEDS}{level}{OR_LATER}").serialize(serializer)
 }
 
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Level, D::Error> {
     let text = match Stored::deserialize(deserializer)? {
-        Stored::Number(FIRST) => return Ok(Level::RELEASE_0_1),
+        Stored::Number(FIRST) => return Ok(Level::of_release("0.1.0")),
         Stored::Number(other) => return Err(Error::custom(format!("unknown format {other}"))),
         Stored::Text(text) => text,
     };

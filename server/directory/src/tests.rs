@@ -176,7 +176,8 @@ fn a_directory_without_cluster_settings_is_a_single_broker() {
     let path = temp_dir_path("before");
     fs::create_dir_all(&path).unwrap();
     fs::write(path.join("tidemill.toml"), "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
-    let expected = Identity { level: Level::RELEASE_0_1, cluster_id: 7, bootstrap: None, ..identity(7, 2) };
+    let expected =
+        Identity { level: Level::of_release("0.1.0"), cluster_id: 7, bootstrap: None, ..identity(7, 2) };
     assert_eq!(open(&path, None, 1, 8).unwrap().identity(), &expected);
     fs::remove_dir_all(&path).unwrap();
 }

@@ -1,7 +1,6 @@
 //! The leader's work: turns commands and internal work, such as due timers, into log entries.
 
 use tidemill_core::ids::{BrokerId, Index, Position};
-use tidemill_core::level::Capability;
 use tidemill_core::time::Now;
 use tidemill_engine::positions::RECOVERY_DELAY_NS;
 use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
@@ -264,8 +263,7 @@ impl Partition {
         self.pacing.note_entry(out.bytes(), record_count, now.monotonic_ns);
         let length = out.bytes().len();
         let (records, spare) = scratch.split_at_mut(length);
-        let is_compact = self.state.engine.agreed_level().has(Capability::CompactEntries);
-        let payload = if is_compact { self.compactor.compact(records, spare) } else { records };
+        let payload = self.compactor.compact(records, spare);
         let stored_count = count_with_jump(record_count, processed.skipped_positions());
         let meta = self.log.append(term, first, payload, stored_count, EntryKind::Normal);
         assert_eq!(meta.index.get(), index, "the entry has the index that it was processed for");
@@ -404,7 +402,7 @@ impl Partition {
             }
             return;
         }
-        if self.recovery_due_ns == 0 && self.state.engine.agreed_level().has(Capability::RecoveryRecords) {
+        if self.recovery_due_ns == 0 {
             self.recovery_due_ns = now.monotonic_ns + RECOVERY_DELAY_NS;
         }
         if now.monotonic_ns < self.recovery_due_ns {

@@ -71,7 +71,7 @@ mod validate;
 pub use consensus::{LagMetrics, LaggingReplica, NoPeers, Peers, ReplicaFrame};
 pub use consistency_check::ComparisonMetrics;
 pub use fairness::Pause;
-pub use membership::{BOOTSTRAP_GRACE_NS, ReplicaState};
+pub use membership::ReplicaState;
 pub use partition::{Partition, PartitionMemory, RESOURCE_EXHAUSTED, Unavailable, UnavailableCause};
 pub use record_metrics::RecordMetrics;
 pub use recovery::losses::{Loss, LossKind, RollbackNotice};

@@ -258,11 +258,6 @@ impl Partition {
         self.consensus.raft.follows_loss(tidemill_journal::ENTRY_HEADER_BYTES as u32) && self.is_serving()
     }
 
-    /// Whether it has bootstrapped its group since the process started, which implies that the log was empty.
-    pub fn has_founded(&self) -> bool {
-        self.membership.join.has_founded
-    }
-
     /// The commit index in the hard state file.
     pub fn stored_commit_index(&self) -> u64 {
         self.hard_state.committed().get()
@@ -389,7 +384,7 @@ impl Partition {
             *self.membership.target() != self.settings.consensus.initial_members.voters;
     }
 
-    /// Sets the zone of each broker, as a number. Only clusters with the formats of release 0.3 have zones.
+    /// Sets the zone of each broker, as a number.
     pub fn set_zones(&mut self, zones: &[(NodeId, u32)]) {
         zones.clone_into(&mut self.settings.consensus.zones);
         self.consensus.raft.set_zones(zones);
@@ -429,7 +424,7 @@ impl Partition {
     /// until a sole replica serves. A follower, or a leader during a transfer, reads frames in order to refuse them.
     pub fn has_room(&self) -> bool {
         // After a disk loss, the sole initial member of a grown group seems to be alone. It must not block its shard.
-        let is_rejoining = self.consensus.raft.is_amnesiac() || self.membership.is_fresh();
+        let is_rejoining = self.consensus.raft.is_amnesiac();
         let will_serve = self.consensus.is_alone() && !is_rejoining;
         let is_leaving = self.leaving_since_ns.is_some() || self.consensus.raft.is_transferring();
         let processes = !is_leaving && (self.is_serving() || will_serve);
@@ -601,7 +596,6 @@ impl Partition {
                 Ok(_) => {
                     let version = self.hard_state.on_written();
                     self.consensus.raft.hard_state_durable(version);
-                    self.membership.join.on_written(&self.hard_state, &mut self.consensus.raft);
                     self.acknowledge_durable();
                 }
                 Err(error) => self.consensus.fail(fatal(&JournalFatal::Io(error))),
@@ -737,7 +731,7 @@ impl Partition {
         }
         self.store_hints(now.monotonic_ns);
         self.log.close_readers(false);
-        self.membership.join.tick(&mut self.hard_state, &mut self.consensus.raft);
+        self.membership.join.tick(&mut self.consensus.raft);
         if !self.membership.join.is_checking_seed() && !self.membership.is_superseded() {
             self.consensus.raft.tick();
         }

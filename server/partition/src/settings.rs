@@ -18,8 +18,6 @@ pub enum EmptyReplica {
     Bootstraps,
     /// It waits until a leader adds it as a learner.
     Joins,
-    /// It queries the other initial members (`membership/bootstrap.rs`), because the formats up to release 0.3 have no claims.
-    QueriesPeers,
 }
 
 /// A replica's identity, its group's members and the Raft timing.
@@ -82,7 +80,7 @@ impl ConsensusSettings {
             initial_members: Configuration::of_voters(members),
             target: members,
             has_moved: false,
-            if_empty: EmptyReplica::QueriesPeers,
+            if_empty: EmptyReplica::Joins,
             committed_term: 0,
             zones: Vec::new(),
             rank: rank as u32,

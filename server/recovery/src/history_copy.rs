@@ -14,7 +14,7 @@ use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{ClusterView, Problem, joined};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_directory::HISTORY;
@@ -53,7 +53,7 @@ enum Request {
         name: String,
         offset: u64,
     },
-    /// A further chunk of the file of the last `Read`, from feature level 0.5 on. These can be concurrent.
+    /// A further chunk of the file of the last `Read`. These can be concurrent.
     Continue {
         session: u64,
         offset: u64,
@@ -117,7 +117,7 @@ impl HistoryPeers {
             broker,
             partition,
             session: None,
-            window: (self.level().has(Capability::HistorySegments)).then_some(1),
+            window: 1,
         })
     }
 }
@@ -148,8 +148,8 @@ struct PeerReplica {
     broker: BrokerId,
     partition: PartitionId,
     session: Option<u64>,
-    /// The number of concurrent requests; `None` if the peer may not support them.
-    window: Option<usize>,
+    /// The number of concurrent requests.
+    window: usize,
 }
 
 impl PeerReplica {
@@ -226,21 +226,16 @@ impl Replica for PeerReplica {
     }
 
     fn read(&mut self, name: &str, out: &mut dyn Write) -> io::Result<()> {
-        let (session, mut offset) = (self.session.expect("the copy is open"), 0);
-        loop {
-            let timeout = if offset == 0 { READ_TIMEOUT } else { 4 * STATUS_TIMEOUT };
-            let response = self.call(&Request::Read { session, name: name.to_owned(), offset }, timeout)?;
-            let Response::Chunk(chunk) = response else { return Err(unexpected()) };
-            let bytes = STANDARD.decode(chunk).map_err(io::Error::other)?;
-            out.write_all(&bytes)?;
-            offset += CHUNK_BYTES;
-            if (bytes.len() as u64) < CHUNK_BYTES {
-                return Ok(());
-            }
-            if let Some(window) = self.window {
-                return self.stream(session, offset, window, out).map(|window| self.window = Some(window));
-            }
+        let session = self.session.expect("the copy is open");
+        let response =
+            self.call(&Request::Read { session, name: name.to_owned(), offset: 0 }, READ_TIMEOUT)?;
+        let Response::Chunk(chunk) = response else { return Err(unexpected()) };
+        let bytes = STANDARD.decode(chunk).map_err(io::Error::other)?;
+        out.write_all(&bytes)?;
+        if bytes.len() as u64 >= CHUNK_BYTES {
+            self.window = self.stream(session, CHUNK_BYTES, self.window, out)?;
         }
+        Ok(())
     }
 }
 

@@ -3,7 +3,6 @@
 
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::Capability;
 use tidemill_core::shard::Context;
 use tidemill_engine::Command;
 use tidemill_record::value::{ClusterValue, MetadataValue, Value};
@@ -66,8 +65,7 @@ impl BrokerShard {
         value: &[u8],
     ) {
         let (value_type, is_known) = if kind == PeerFrameKind::MetadataPut {
-            let has_store = self.view.level().has(Capability::MetadataStore);
-            (ValueType::Metadata, has_store && intent == MetadataIntent::Put.into())
+            (ValueType::Metadata, intent == MetadataIntent::Put.into())
         } else {
             let known = [ClusterIntent::Change, ClusterIntent::Move, ClusterIntent::Arrive];
             (ValueType::Cluster, known.into_iter().any(|it| Intent::from(it) == intent))

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use tidemill_cluster::{ClusterView, Problem, joined};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
 use tidemill_partition::{Partition, is_removed};
@@ -133,10 +132,7 @@ impl BrokerShard {
         let is_confirmed =
             self.view.map().placement().brokers().len() == 1 || self.view.reports().is_clock_confirmed();
         // A majority alone proves nothing, because its clocks may have jumped back together.
-        let may_rewind = has_returned
-            && is_confirmed
-            && self.view.level().has(Capability::ClockRepair)
-            && !is_removed("skip-rewind");
+        let may_rewind = has_returned && is_confirmed && !is_removed("skip-rewind");
         let (mut ahead, mut is_plausible) =
             (Vec::new(), is_confirmed && !self.partitions.is_empty() && self.awaited.is_empty());
         for partition in &mut self.partitions {
@@ -181,8 +177,7 @@ impl BrokerShard {
 }
 
 fn hold_messages(view: &ClusterView, partition: &mut Partition, now_ms: i64) {
-    // Earlier releases send no reports.
-    let is_reported = view.level().has(Capability::DelayedSubscriptions) && !is_removed("expire-early");
+    let is_reported = !is_removed("expire-early");
     let (id, topics) = (partition.id(), view.topic_directory().topics());
     let others = topics.iter().filter(|it| is_reported && it.contains(id)).flat_map(|it| it.partitions());
     let until_ms = others.filter(|it| *it != id).map(|it| view.reports().arrived_until_ms(it)).min();

@@ -9,7 +9,6 @@ use tidemill_cluster::Topic;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::{BrokerId, PartitionId, Term};
-use tidemill_core::level::{Capability, Level};
 use tidemill_core::shard::Context;
 use tidemill_core::wake::Waker;
 use tidemill_journal::{JournalHandle, LogHold};
@@ -139,8 +138,8 @@ pub struct CatalogWatch {
     served_term: u64,
     /// Whether the broker has knowledge from a discarded log, and is about to restart.
     is_replaced: bool,
-    /// The revision and the formats of the last broadcast, if that was confirmed.
-    broadcast: Option<(Revision, Level)>,
+    /// The revision of the last broadcast, if that was confirmed.
+    broadcast: Option<Revision>,
     /// The reachable brokers and their incarnations.
     receivers: Vec<(BrokerId, u64)>,
     next_broadcast_ns: u64,
@@ -304,10 +303,6 @@ impl BrokerShard {
         let view = &self.view;
         let Some(index) = self.index_of(PartitionId::CATALOG) else { return };
         let partition = &self.partitions[index];
-        if partition.has_founded() && view.level().get() < Level::LATEST {
-            // Brokers that bootstrap a cluster run the same release, and there is no older data.
-            view.catalog().raise_level(Level::LATEST);
-        }
         let state = partition.engine().state();
         let (watch, term) = (&mut self.catalog_watch, partition.leadership().term.get());
         let revision =
@@ -327,7 +322,7 @@ impl BrokerShard {
                 contents: CatalogContents {
                     changes: state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row)).collect(),
                     topics: state.all_topics().filter_map(|topic| Topic::of_record(&topic)).collect(),
-                    metadata: Some(Metadata::new(state.metadata_revision(), state.metadata_entries())),
+                    metadata: Metadata::new(state.metadata_revision(), state.metadata_entries()),
                     term: checked_term(term),
                 },
             });
@@ -342,7 +337,7 @@ impl BrokerShard {
             }
         }
         if is_serving && !watch.is_replaced {
-            view.catalog().confirm(view.level().has(Capability::MetadataStore));
+            view.catalog().confirm();
         }
     }
 
@@ -357,8 +352,8 @@ impl BrokerShard {
         let is_confirmed = self.partitions[index].unavailable().is_none();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
-        let (level, watch) = (remote.view.level().get(), &mut self.catalog_watch);
-        let current = ((catalog.topic_revision(), catalog.change(), catalog.metadata_revision()), level);
+        let watch = &mut self.catalog_watch;
+        let current = (catalog.topic_revision(), catalog.change(), catalog.metadata_revision());
         let is_confirmed = is_confirmed && catalog.is_confirmed() && watch.served_term == term.get();
         let is_new = is_confirmed && Some(current) != watch.broadcast;
         if !is_new && now_ns < watch.next_broadcast_ns {
@@ -371,7 +366,7 @@ impl BrokerShard {
         watch.next_broadcast_ns = now_ns + (BROADCAST_INTERVAL_NS >> watch.repeat_count);
         watch.repeat_count = watch.repeat_count.saturating_sub(1);
         let partition = if is_confirmed { PartitionId::CATALOG.get() } else { 0 };
-        let bytes = catalog.encode(level, checked_term(term.get()));
+        let bytes = catalog.encode(checked_term(term.get()));
         for broker in &remote.reachable {
             // The next broadcast replaces a lost frame.
             let _ = remote.hub.send(broker.node(), partition, PeerFrameKind::Topics.number(), &[&bytes]);
@@ -387,13 +382,9 @@ impl BrokerShard {
         }
         match Catalog::decode(body) {
             Some(contents) => {
-                let has_metadata = contents.metadata.is_some();
-                if has_metadata {
-                    catalog.raise_level(Capability::MetadataStore.level());
-                }
                 let is_complete = partition == PartitionId::CATALOG.get();
                 if catalog.learn_contents(contents, is_complete) && is_complete {
-                    catalog.confirm(has_metadata);
+                    catalog.confirm();
                 }
             }
             None => {

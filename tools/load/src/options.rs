@@ -148,9 +148,6 @@ pub struct LoadOptions {
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = BrokerAddress::parse_http,
           conflicts_with = "create_only")]
     pub verify_history: Vec<BrokerAddress>,
-    /// Print one JSON object instead of tables
-    #[arg(long)]
-    pub json: bool,
     /// Do not print progress
     #[arg(long)]
     pub quiet: bool,

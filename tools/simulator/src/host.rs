@@ -154,6 +154,7 @@ impl Host {
             |partition: &PartitionId| paths.iter().any(|path| path.starts_with(directory_of(*partition)));
         let bootstrap = Bootstrap {
             record: self.site.bootstrap.clone(),
+            is_unregistered: false,
             joined: self.site.joined,
             restored: false,
             awaits_order: false,

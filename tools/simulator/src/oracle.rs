@@ -136,7 +136,7 @@ impl Oracle {
             partition,
             chains: Vec::new(),
             digests: Vec::new(),
-            shadow: Engine::new(EngineConfig { max_commands_in_batch, level: Default::default(), ..config }),
+            shadow: Engine::new(EngineConfig { max_commands_in_batch, ..config }),
             next_position: 1,
             keeps_entries: self.keeps_entries,
             entries: Vec::new(),

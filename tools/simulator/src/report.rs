@@ -63,10 +63,6 @@ counts! {
     compacted_segments,
     /// Checkpoints taken.
     checkpoints,
-    /// Always 0, because snapshots are no longer assembled. The JSON output of release 0.2 has this field.
-    assembled_snapshots,
-    /// Always 0, because snapshots are no longer appended. The JSON output of release 0.2 has this field.
-    appended_snapshots,
     /// Copies of spill files that were corrupted.
     damaged_spill_files,
     /// Starts of replicas from a checkpoint.

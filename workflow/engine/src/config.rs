@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::AgreedLevel;
 use tidemill_feel::Zone;
 use tidemill_record::slots;
 
@@ -32,8 +31,6 @@ pub struct EngineConfig {
     /// The time zone for `now()`, `today()`, cron expressions and durations of days. Events contain the evaluated
     /// times, so replicas can have different time zones.
     pub zone: Zone,
-    /// The formats that all replicas can read. Records of later ones are not written.
-    pub level: AgreedLevel,
     /// Whether the cluster was restored or forcibly recovered. A new partition then does not start with the first key and
     /// position, because the lost part of the catalog may have had a partition with its number.
     pub is_restored: bool,
@@ -105,7 +102,6 @@ impl EngineConfig {
             compiled_bytes_max: limits::COMPILED_BYTES,
             inline_model_bytes_max: limits::INLINE_MODEL_BYTES,
             zone: Zone::UTC,
-            level: AgreedLevel::default(),
             is_restored: false,
             delays_single_timers: true,
             nonce: 0,

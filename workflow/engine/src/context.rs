@@ -10,7 +10,6 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tidemill_base::level::{Capability, Level};
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
 use tidemill_record::frame::{AnswerFrame, FrameKind};
@@ -113,10 +112,6 @@ pub struct Context<'e, 'b, 'm> {
     pub postpones_starts: bool,
     /// The memory that the tables may still take, bytes.
     pub free_memory_bytes: usize,
-    /// The formats that all replicas can read.
-    pub level: Level,
-    /// Whether an event was written that some replicas cannot read. The command is then rolled back.
-    pub exceeds_level: bool,
     /// Warnings for the response to the current command, one per line.
     pub warnings: String,
     /// The current command.
@@ -171,29 +166,14 @@ impl Context<'_, '_, '_> {
         intent: impl Into<Intent>,
         value: &impl Value<'a>,
     ) {
-        let written = self.log.versioned_event(self.second_version(), key, value_type, intent.into(), value);
+        let written = self.log.versioned_event(2, key, value_type, intent.into(), value);
         self.apply(written);
-    }
-
-    /// The record version of events whose second version release 0.2 brought.
-    pub fn second_version(&self) -> u16 {
-        if self.level.has(Capability::SecondVersions) { 2 } else { 1 }
-    }
-
-    /// Has the current command rolled back and rejected unless all replicas know this level.
-    pub fn require(&mut self, capability: Capability) {
-        self.exceeds_level |= !self.level.has(capability);
     }
 
     /// Applies a written event.
     pub fn apply(&mut self, written: WrittenRecord) {
         // An event that exceeds the buffer is not applied, because the whole command will be undone.
         if let Some(record) = self.log.view(written) {
-            let header = &record.header;
-            if self.level < Level::LATEST {
-                let event = (header.value_type, header.intent, header.record_version);
-                self.exceeds_level |= applier::level_of(event) > self.level;
-            }
             let applied = applier::apply(self.state, self.definitions, &record);
             assert!(applied, "no applier for an event that this engine writes: {:?}", record.header);
         }
@@ -229,26 +209,22 @@ impl Context<'_, '_, '_> {
         value: &impl Value<'a>,
         apply: impl FnOnce(&mut State),
     ) {
-        let intent = intent.into();
         let _ = self.log.event(key, value_type, intent, value);
-        if self.can_apply(value_type, intent, 1) {
+        if self.can_apply() {
             apply(self.state);
         }
     }
 
     /// Whether the event that was just written is applied. One that exceeds the buffer is not, because the whole command
     /// will be undone.
-    pub fn can_apply(&mut self, value_type: ValueType, intent: impl Into<Intent>, version: u16) -> bool {
-        if self.level < Level::LATEST {
-            self.exceeds_level |= applier::level_of((value_type, intent.into(), version)) > self.level;
-        }
+    pub fn can_apply(&self) -> bool {
         !self.log.overflowed()
     }
 
     /// Writes an event of an element instance and applies it.
     pub fn element_event(&mut self, instance: &Instance<'_>, intent: ProcessInstanceIntent, version: u16) {
         self.log.element_event(version, instance, intent);
-        if self.can_apply(ValueType::ProcessInstance, intent, version) {
+        if self.can_apply() {
             applier::apply_element_event(self.state, self.definitions, (intent, version), instance);
         }
     }
@@ -264,7 +240,7 @@ impl Context<'_, '_, '_> {
             instance.put_value(out);
             tidemill_record::Field::put(&traceparent, out);
         });
-        if self.can_apply(ValueType::ProcessInstance, intent, 1) {
+        if self.can_apply() {
             applier::apply_element_event(self.state, self.definitions, (intent, 1), instance);
         }
     }

@@ -1,4 +1,4 @@
-//! A cache of the input collections that are not in the log, because an upgrade is unfinished or they are too large. It
+//! A cache of the input collections that are not in the log, because they are too large. It
 //! is volatile, so a missing collection is evaluated again.
 
 use std::collections::VecDeque;

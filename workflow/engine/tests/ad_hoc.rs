@@ -1,12 +1,11 @@
 //! Ad-hoc sub-processes, driven by the model, by a client and by a worker.
 
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{boundary, compensated_by, flows, gateway, node, throw, undo};
 use crate::common::commands::find;
-use crate::common::harness::{Harness, config, overtaking};
+use crate::common::harness::{Harness, overtaking};
 use crate::common::migration::MigrationTest;
 use crate::common::paths::{element, file, for_each, mappings, message, path, task, timer};
 use crate::common::random_numbers::Random;
@@ -349,16 +348,6 @@ fn invalid_models_are_rejected_with_the_element_and_the_cause() {
     ] {
         assert_rejected(&Harness::new().deploy_bytes(&[file("p", &parts)]), "INVALID_ARGUMENT", words);
     }
-}
-
-#[test]
-fn it_is_deployed_only_when_all_brokers_know_it() {
-    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_2), ..config() });
-    assert_rejected(
-        &harness.deploy_bytes(&[file("p", &by_model("", &[tasks("a")]))]),
-        "INVALID_STATE",
-        "upgrade",
-    );
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{Resource, end, flows, node, process, process_beside, start, task};
@@ -117,18 +116,6 @@ fn an_invalid_id_is_refused_at_deployment() {
         let records = Harness::new().deploy_bytes(&[caller(&format!(r#"businessId="{id}""#))]);
         assert_eq!(rejection(&records), Some("INVALID_ARGUMENT"), "{id}");
     }
-}
-
-#[test]
-fn nothing_new_is_written_before_the_upgrade_is_finished() {
-    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_2), ..config() });
-    assert_eq!(rejection(&harness.deploy_bytes(&[caller(r#"businessId="B""#)])), Some("INVALID_STATE"));
-    harness.deploy_bytes(&[two_tasks("p"), caller("")]);
-    create(&mut harness, "caller", "A").unwrap();
-    let instance = create(&mut harness, "p", "").unwrap();
-    assert_eq!(assign(&mut harness, instance, "B").as_deref(), Some("INVALID_STATE"));
-    assert_eq!(rejection(&publish(&mut harness, "", "A", 0)), Some("INVALID_STATE"));
-    assert_eq!(ids_of_jobs(&mut harness, "a"), ["", ""]);
 }
 
 #[test]

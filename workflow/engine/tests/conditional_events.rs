@@ -1,13 +1,11 @@
 //! Conditional events. `random_processes` checks their combinations with other elements.
 
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
-use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{boundary, flows, node};
 use crate::common::cold_file::ColdFile;
 use crate::common::commands::find;
-use crate::common::harness::{Cause, Harness, config};
+use crate::common::harness::{Cause, Harness};
 use crate::common::migration::MigrationTest;
 use crate::common::paths::{element, file, for_each, mappings, path, scope, task};
 
@@ -276,13 +274,11 @@ fn only_the_latest_version_starts_instances() {
 }
 
 #[test]
-fn deployments_need_the_new_release_and_a_limited_number_of_variables() {
+fn deployments_need_a_limited_number_of_variables() {
     let model = |condition: &str| {
         file("p", &[path("start wait end"), element("intermediateCatchEvent", "wait", "", &when(condition))])
     };
-    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_2), ..config() });
-    harness.deploy_bytes(&[model("x")]);
-    assert!(harness.answers.last().unwrap().reason.contains("upgrade --finish"));
+    let mut harness = Harness::new();
     let names: Vec<String> = (0..101).map(|at| format!("x{at}")).collect();
     harness.deploy_bytes(&[model(&names.join(" or "))]);
     assert!(harness.answers.last().unwrap().reason.contains("at most 100 variables"));

@@ -1,12 +1,10 @@
 //! A process definition with running instances drains: each partition deletes it, and its history, after its last instance.
 
 use serde_json::json;
-use tidemill_base::level::{AgreedLevel, Level};
-use tidemill_engine::EngineConfig;
 
 use crate::common::cluster::Cluster;
 use crate::common::commands::{find, rejection};
-use crate::common::harness::{Harness, config};
+use crate::common::harness::Harness;
 use crate::common::paths::{element, file, path, task};
 
 fn deploy(harness: &mut Harness, id: &str) -> i64 {
@@ -40,23 +38,6 @@ fn each_partition_deletes_the_history_after_its_last_instance() {
     assert_eq!(deleted(&cluster), [[1, 1]; 3]);
     assert_eq!(cluster.partitions[1].complete_jobs("a"), 1);
     cluster.check_replay();
-}
-
-#[test]
-fn running_instances_prevent_the_deletion_until_the_upgrade_is_finished() {
-    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_2), ..config() });
-    let definition = deploy(&mut harness, "p");
-    harness.create("p", json!({}));
-    harness.delete(definition);
-    assert!(harness.answers.last().unwrap().reason.contains("still running instances"));
-    harness.config.level.raise(Level::LATEST);
-    harness.delete(definition);
-    let counts =
-        |harness: &Harness| ["DELETING", "DELETED"].map(|intent| harness.keys_of("PROCESS", intent).len());
-    assert_eq!(counts(&harness), [1, 0]);
-    harness.complete_jobs("a");
-    assert_eq!(counts(&harness), [1, 1]);
-    assert!(harness.keys_of("HISTORY_DELETION", "DELETED").is_empty());
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Of several events that are ready, the one that occurred first wins.
 
 use serde_json::json;
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::limits::KEPT_MESSAGE_MS;
 use tidemill_engine::{EngineConfig, WorkLimits};
 
@@ -258,20 +257,14 @@ fn a_suspended_loop_receives_all_events_that_it_was_waiting_for() {
         let (signals, ttl_ms) = (random.below(8), *random.pick(&[0, 60_000, 105_000]).unwrap());
         let is_signal = |at: usize| signals >> at & 1 == 1;
         let (key, max_commands_in_batch) = (random.below(2).to_string(), *random.pick(&[1, 3, 100]).unwrap());
-        let is_upgraded = seed % 3 == 0;
-        let level = AgreedLevel::new(if is_upgraded { Level::RELEASE_0_4 } else { Level::RELEASE_0_5 });
-        let mut cluster = Cluster::configured(2, 1, |config| EngineConfig {
-            max_commands_in_batch,
-            level: level.clone(),
-            ..config
-        });
+        let mut cluster =
+            Cluster::configured(2, 1, |config| EngineConfig { max_commands_in_batch, ..config });
         cluster.in_order = true;
         cluster.partitions[0].deploy_bytes(&cart(is_signal, has_job, is_called));
         let instance = cluster.partitions[0].create("p", json!({"id": key, "trace": []}));
         let waiting = if is_called { cluster.partitions[0].instance_of("choice") } else { instance };
         cluster.partitions[0].suspend(waiting);
         cluster.wait(2);
-        level.raise(Level::RELEASE_0_5);
         // Some loops are long enough to make their instance expensive.
         let count =
             if seed % 8 == 0 && !has_job && max_commands_in_batch > 3 { 600 } else { random.below(7) };
@@ -365,16 +358,11 @@ fn a_message_that_a_running_loop_would_have_missed_is_not_delivered_later() {
 
 #[test]
 fn an_instance_that_was_suspended_before_the_upgrade_keeps_its_messages_afterwards() {
-    let level = AgreedLevel::new(Level::RELEASE_0_4);
-    let mut harness =
-        Harness::with(EngineConfig { level: level.clone(), ..crate::common::harness::config() });
-    harness.deploy_bytes(&[approvals()]);
-    let instance = harness.create("p", json!({}));
-    harness.suspend(instance);
-    harness.publish("approve", "1", 60_000, json!({}));
+    // It has deployed `approvals`, and published `approve` for a minute while the instance was suspended.
+    let mut harness = Harness::new();
+    harness.load(include_bytes!("logs/0.4-suspended.bin"));
+    let instance = harness.instance_of("p");
     harness.engine.start_upgrade_scans();
-    harness.wait(1_000);
-    level.raise(Level::RELEASE_0_5);
     harness.wait(HOUR_MS);
     harness.resume(instance);
     assert_eq!(harness.open_jobs(), ["pay"]);

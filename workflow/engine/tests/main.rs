@@ -60,7 +60,6 @@ mod properties;
 mod purge;
 mod queries;
 mod random_processes;
-mod release_0_1;
 mod repairs;
 mod resumption;
 mod runtime_instructions;

@@ -2,8 +2,8 @@
 //! inner flows.
 
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
+use tidemill_record::ValueType;
 
 use crate::common::bpmn::{boundary, gateway, multi_instance_of, node, process_beside, task_with};
 use crate::common::harness::{Harness, config};
@@ -24,29 +24,27 @@ fn invoices(count: i64, paid: i64) -> Value {
 
 #[test]
 fn a_collection_is_evaluated_once() {
-    for level in [Level::RELEASE_0_3, Level::LATEST] {
-        let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(level), ..config() });
-        harness.deploy_bytes(&[file("p", &for_each_unpaid(true))]);
-        harness.create("p", invoices(4, 0));
-        for id in 1..=4 {
-            assert_eq!(harness.variable(harness.instance_of("pay"), "invoice").unwrap()["id"], id);
-            harness.complete_next("pay", invoices(4, id));
-            if level == Level::LATEST {
-                harness.engine = harness.replayed();
-            }
-        }
-        harness.check_no_instance();
+    let mut harness = Harness::new();
+    harness.deploy_bytes(&[file("p", &for_each_unpaid(true))]);
+    harness.create("p", invoices(4, 0));
+    for id in 1..=4 {
+        assert_eq!(harness.variable(harness.instance_of("pay"), "invoice").unwrap()["id"], id);
+        harness.complete_next("pay", invoices(4, id));
+        harness.engine = harness.replayed();
     }
+    harness.check_no_instance();
 }
 
 #[test]
 fn a_parallel_activity_completes_although_its_collection_has_grown() {
-    for level in [Level::RELEASE_0_3, Level::LATEST] {
-        let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(level), ..config() });
+    for is_stored in [false, true] {
+        let mut harness = Harness::new();
         harness.deploy_bytes(&[file("p", &for_each_unpaid(false))]);
         harness.create("p", invoices(2, 0));
         harness.complete_next("pay", invoices(3, 0));
-        harness.config.level = AgreedLevel::new(Level::LATEST);
+        if !is_stored {
+            harness.forget(ValueType::MultiInstance);
+        }
         harness.engine = harness.replayed();
         harness.complete_next("pay", json!({}));
         harness.check_no_instance();
@@ -55,10 +53,10 @@ fn a_parallel_activity_completes_although_its_collection_has_grown() {
 
 #[test]
 fn a_loop_from_before_an_upgrade_keeps_its_collection_from_its_next_item_on() {
-    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_3), ..config() });
+    let mut harness = Harness::new();
     harness.deploy_bytes(&[file("p", &for_each_unpaid(true))]);
     harness.create("p", invoices(3, 0));
-    harness.config.level = AgreedLevel::new(Level::LATEST);
+    harness.forget(ValueType::MultiInstance);
     for paid in [0, 2, 3] {
         harness.engine = harness.replayed();
         harness.complete_next("pay", invoices(3, paid));

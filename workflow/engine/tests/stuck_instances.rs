@@ -5,10 +5,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_engine::limits::DEAD_END_SCAN_REPEATED_MAX;
-use tidemill_record::{FLAG_PROCESSED, RecordHeader, put_record, records};
+use tidemill_record::{FLAG_PROCESSED, RecordHeader, ValueType, put_record, records};
 
 use crate::common::bpmn::{boundary, compensated_by, flow, flows, gateway, node, throw};
 use crate::common::cold_file::ColdFile;
@@ -196,24 +195,18 @@ fn each_stuck_item_of_a_large_activity_writes_one_mark() {
     );
 }
 
-fn of_release_0_3(parts: &[String]) -> Harness {
-    deployed(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_3), ..config() }, parts)
-}
-
 #[test]
 fn instances_of_an_earlier_release_are_found_after_the_upgrade() {
     for (count, recorded_count) in [(3, 0), (DEAD_END_SCAN_REPEATED_MAX + 1, 1)] {
-        let mut harness = of_release_0_3(&[path("start end")]);
+        let mut harness = deployed(config(), &[path("start end")]);
         for _ in 0..count {
             harness.create("middle", json!({}));
         }
         while harness.complete_jobs("work") > 0 {}
+        harness.forget(ValueType::DeadEnd);
         harness.cold_file = Some(ColdFile::default());
         harness.create("middle", json!({}));
         harness.engine.start_upgrade_scans();
-        harness.wait(1_000);
-        assert!(harness.keys_of("DEAD_END", "MARKED").is_empty(), "release 0.3 could not apply a mark");
-        harness.config.level.raise(Level::RELEASE_0_4);
         for _ in 0..2 {
             harness.wait(1_000);
             assert_eq!(harness.engine.state().stuck_instances.len(), 2 * count);
@@ -230,7 +223,7 @@ fn instances_of_an_earlier_release_are_found_after_the_upgrade() {
 fn a_multi_instance_body_without_children_is_found_after_the_upgrade() {
     let items =
         element("serviceTask", "each", r#"<zeebe:taskDefinition type="each"/>"#, &for_each("=[1]", ""));
-    let mut harness = of_release_0_3(&[items, task("next", ""), path("start each next end")]);
+    let mut harness = deployed(config(), &[items, task("next", ""), path("start each next end")]);
     let key = harness.create("p", json!({}));
     let body = harness.records.iter().find(|it| it["value"]["bpmnElementType"] == "MULTI_INSTANCE_BODY");
     let body = body.unwrap()["key"].as_i64().unwrap();
@@ -249,7 +242,6 @@ fn a_multi_instance_body_without_children_is_found_after_the_upgrade() {
     harness.log.push(entry);
     harness.records.extend(caused);
 
-    harness.config.level.raise(Level::RELEASE_0_4);
     assert!(
         WaitStateCheck::default().check(&mut harness).is_err(),
         "the instance has no wait state and no mark yet"

@@ -1,7 +1,6 @@
 //! Suspended process instances do not advance, and continue after their resumption as if nothing had happened.
 
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{Resource, boundary, gateway, multi_instance_of, process_beside, task_with};
@@ -245,13 +244,4 @@ fn the_moment_of_a_suspension_does_not_change_the_result() {
         assert_eq!(counts, [items + 1, 1, 1, 1], "{commands} commands in a batch");
         check_nothing_is_left(&harness);
     }
-}
-
-#[test]
-fn a_suspension_needs_the_finished_upgrade() {
-    let level = AgreedLevel::new(Level::RELEASE_0_2);
-    let mut harness = deployed(EngineConfig { level, ..config() }, &[one_task()]);
-    let key = harness.create("p", json!({}));
-    assert_eq!(rejection(&harness.suspend(key)), "INVALID_STATE");
-    assert_eq!(harness.complete_jobs("a"), 1);
 }

@@ -10,7 +10,6 @@ use crate::common::harness::{Answer, Harness, config, overtaking};
 use crate::common::random_numbers::Random;
 use crate::common::scenario::check;
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::json_reader::put_json_value;
@@ -557,26 +556,16 @@ fn a_job_becomes_a_user_task() {
 }
 
 #[test]
-fn listeners_need_the_finished_upgrade() {
+fn a_replica_needs_no_configured_listeners() {
     let mut global_listeners = Vec::new();
     let listener = json!({"id": "g", "type": "g", "eventTypes": ["creating"]});
     put_json_value(ValueType::GlobalListenerBatch, &json!({"listeners": [listener]}), &mut global_listeners)
         .unwrap();
-    let mut harness = Harness::with(EngineConfig {
-        level: AgreedLevel::new(Level::RELEASE_0_2),
-        global_listeners,
-        ..config()
-    });
-    let deployed = harness.deploy_bytes(&[with("p", &[review(&[("completing", "c")], "", "")])]);
-    for refused in [deployed, harness.command("GLOBAL_LISTENER", "CREATE", -1, &listener)] {
-        assert!(refused.last().unwrap()["rejectionReason"].as_str().unwrap().contains("upgrade --finish"));
-    }
+    let mut harness = Harness::with(EngineConfig { global_listeners, ..config() });
     harness.deploy_bytes(&[with("p", &[review(&[], "", "")])]);
     harness.create("p", json!({}));
-    harness.config.level.raise(Level::LATEST);
     harness.create("p", json!({}));
-    assert_eq!((harness.keys_of("USER_TASK", "CREATED").len(), harness.complete_jobs("g")), (1, 1));
-    // A replica without the configured listener reaches the same state.
+    assert_eq!((harness.keys_of("USER_TASK", "CREATED").len(), harness.complete_jobs("g")), (0, 2));
     harness.config.global_listeners.clear();
     harness.check_replay();
 }

@@ -1,16 +1,14 @@
 //! The trace context of an instance reaches its jobs, its called instances and the events that end its elements.
 
-use crate::common::harness::{Harness, config};
+use crate::common::harness::Harness;
 use crate::common::paths::{element, file, path, task};
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
-use tidemill_engine::EngineConfig;
 
 const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-00f067aa0ba902b7-01";
 
 /// Starts an instance with a trace context and one without. Each waits for a job in a called instance.
-fn start(level: Level) -> Harness {
-    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(level), ..config() });
+fn start() -> Harness {
+    let mut harness = Harness::new();
     let call = element("callActivity", "call", r#"<zeebe:calledElement processId="child"/>"#, "");
     harness.deploy_bytes(&[
         file("parent", &[path("start call end"), call]),
@@ -34,7 +32,7 @@ fn label_count(harness: &Harness) -> usize {
 
 #[test]
 fn called_instances_inherit_the_trace_context() {
-    let mut harness = start(Level::LATEST);
+    let mut harness = start();
     let jobs = harness.activate("a", 9);
     let activated = &traced_events(&harness).last().expect("the jobs were activated")["value"]["jobs"];
     assert_eq!(
@@ -50,11 +48,4 @@ fn called_instances_inherit_the_trace_context() {
     assert_eq!(ended, ["start", "start", "a", "end", "child", "call", "end", "parent"]);
     assert_eq!(label_count(&harness), 0);
     harness.check_replay();
-}
-
-#[test]
-fn the_trace_context_is_dropped_until_an_upgrade_is_finished() {
-    let mut harness = start(Level::RELEASE_0_2);
-    assert_eq!(harness.complete_jobs("a"), 2);
-    assert_eq!((traced_events(&harness).len(), label_count(&harness)), (0, 0));
 }

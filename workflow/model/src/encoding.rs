@@ -104,19 +104,6 @@ pub fn encode_like(original: &[u8], text: &str) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Whether release 0.1 decodes an XML resource as well.
-pub fn is_known_to_release_0_1(bytes: &[u8]) -> bool {
-    match bytes {
-        [0xFF, 0xFE, 0, 0, ..] => false,
-        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0xEF, 0xBB, 0xBF, ..] => true,
-        [0, ..] | [_, 0, ..] => false,
-        _ => declared(bytes).is_none_or(|name| {
-            let unicode = ["utf-8", "utf8", "us-ascii", "ascii", "utf-16"];
-            unicode.contains(&&*name) || ["iso-8859-1", "latin1", "windows-1252"].contains(&&*name)
-        }),
-    }
-}
-
 fn error(line: usize, message: impl Into<String>) -> EncodingError {
     EncodingError { line: u32::try_from(line).unwrap_or(u32::MAX), message: message.into() }
 }
@@ -208,21 +195,6 @@ mod tests {
     /// Three lines with an XML declaration in the given encoding.
     fn declaring(name: &str, word: &[u8]) -> Vec<u8> {
         [format!("<?xml version='1.0' encoding=\"{name}\"?>\n<a>\n").as_bytes(), word, b"</a>"].concat()
-    }
-
-    #[test]
-    fn encodings_of_release_0_1_are_recognized() {
-        for (bytes, is_known) in [
-            (b"<a/>".to_vec(), true),
-            (b"\xFF\xFE<\0a\0".to_vec(), true),
-            (b"<\0a\0/\0>\0".to_vec(), false),
-            (b"\xFF\xFE\0\0<\0\0\0".to_vec(), false),
-            (declaring("UTF-8", b""), true),
-            (declaring("windows-1252", b""), true),
-            (declaring("Shift_JIS", b""), false),
-        ] {
-            assert_eq!(is_known_to_release_0_1(&bytes), is_known, "{}", bytes.escape_ascii());
-        }
     }
 
     #[test]

@@ -29,7 +29,6 @@ mod json_scan;
 mod json_text;
 mod key;
 mod key_text;
-mod level;
 pub mod limits;
 mod list;
 pub mod masks;
@@ -60,16 +59,12 @@ pub use json_length::{JSON_BYTES_PER_BYTE_MAX, json_length};
 pub use json_text::{JsonError, json_to_message_pack};
 pub use key::{KEY_PARTITION_SHIFT, compose_key, partition_of_key};
 pub use key_text::{KEY_TEXT_SUFFIX, KeyForm, is_key_name, json_size, json_with_key_texts};
-pub use level::level_of_value;
 pub use list::{List, ListBuffer, put_nested};
 pub use message_pack::{Document, PackedValue};
 pub use serde::Serialize;
 pub use tidemill_base::InvalidValue;
 pub use trace_context::{TRACEPARENT, TraceContext, span_id};
 pub use value_type::ValueType;
-
-#[doc(hidden)]
-pub use tidemill_base::level::Level;
 
 #[doc(hidden)]
 pub use serde_json;

@@ -1,8 +1,6 @@
 //! The value types of records, with the names and numbers of Zeebe's record protocol (`io.camunda:zeebe-protocol`
 //! 8.9.0-rc2).
 
-use tidemill_base::level::{Capability, Level};
-
 /// Declares [`ValueType`] and the table of its names.
 macro_rules! value_types {
     ($($(#[$doc:meta])* $variant:ident = $number:literal $name:literal,)+) => {
@@ -124,38 +122,6 @@ impl ValueType {
     /// The protocol's name, as exporters print it.
     pub fn name(self) -> &'static str {
         TABLE.iter().find(|(value_type, _)| *value_type == self).map_or("UNKNOWN", |(_, name)| name)
-    }
-
-    /// The level whose releases know records of this type. Earlier ones have neither processors nor appliers for them.
-    pub fn level(self) -> Level {
-        let capability = match self {
-            Self::ClusterVariable => Capability::ClusterVariables,
-            Self::ProcessInstanceBusinessId => Capability::BusinessIds,
-            Self::Deferral => Capability::Suspension,
-            Self::RuntimeInstruction => Capability::RuntimeInstructions,
-            Self::TopicGrowth => Capability::TopicChanges,
-            Self::ConditionalSubscription
-            | Self::ConditionalEvaluation
-            | Self::AdHocSubProcessInstruction
-            | Self::Resource => Capability::ExtendedModels,
-            Self::BatchOperationCreation
-            | Self::BatchOperationChunk
-            | Self::BatchOperationExecution
-            | Self::BatchOperationLifecycleManagement => Capability::BatchOperations,
-            Self::Clock => Capability::ClockControl,
-            Self::MessageCorrelation => Capability::MessageCorrelation,
-            Self::VariableItem => Capability::ListItems,
-            Self::GlobalListener | Self::GlobalListenerBatch => Capability::GlobalListeners,
-            Self::HistoryDeletion | Self::Purge => Capability::HistoryDeletion,
-            Self::Identity => Capability::IdentityStore,
-            Self::DeadEnd => Capability::DeadEnds,
-            Self::Metadata => Capability::MetadataStore,
-            Self::MultiInstance => Capability::StoredCollections,
-            Self::IdempotencyKey => Capability::IdempotencyKeys,
-            Self::JobPermit | Self::JobPolicy => Capability::JobPolicies,
-            _ => return Level::RELEASE_0_1,
-        };
-        capability.level()
     }
 
     /// The type with this number.

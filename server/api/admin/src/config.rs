@@ -16,7 +16,6 @@ pub(super) fn refusal(error: MetadataError) -> HttpResponse {
     let status = match error {
         MetadataError::Invalid(_) => 400,
         MetadataError::NotFound(_) => 404,
-        MetadataError::UpgradeUnfinished => 409,
         MetadataError::Unavailable => 503,
         MetadataError::OutcomeUnknown => 504,
     };
@@ -65,10 +64,6 @@ fn change(
     let (is_dry_run, is_confirmed) = (request.query.flag("dry_run")?, request.query.flag("confirm")?);
     let change = settings.validate(&request.parameter, value).map_err(refusal)?;
     check_overrides(settings)?;
-    if settings.needs_upgrade(&change) {
-        let message = "this change needs the formats of release 0.5; run `tidemill cluster upgrade --finish`";
-        return Err(HttpResponse::error(409, message));
-    }
     let (deletes, notes) = (settings.deletions(&change), settings.notes(&change));
     match &deletes {
         _ if is_dry_run => {}

@@ -12,8 +12,6 @@ use tidemill_cluster::{
     pattern_list,
 };
 use tidemill_core::ids::BrokerId;
-use tidemill_core::level::Capability;
-use tidemill_core::task::{Next, Task};
 use tidemill_feel::Zone;
 use tidemill_model::timer::units::{Days, Seconds};
 
@@ -21,9 +19,6 @@ use crate::DeletionPreview;
 use crate::deletion_preview::{HistoryCounts, HistoryLoss};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time between two requests for the flags of release 0.4, and that while searches wait for them.
-const VOTE_INTERVAL: Duration = Duration::from_secs(2);
-const PENDING_INTERVAL: Duration = Duration::from_millis(50);
 /// The size limit of a list of masks.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
@@ -47,13 +42,12 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Whether it must be confirmed if it deletes data. Release 0.4 changed the retention of backups without that.
+    /// Whether it must be confirmed if it deletes data.
     pub(crate) fn needs_confirmation(&self) -> bool {
         self.setting != OnlineSetting::BackupRetentionSeconds
     }
 }
 
-/// Without a loss, it has the encoding of release 0.4.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SettingsRequest(pub(crate) Option<HistoryLoss>);
 
@@ -138,22 +132,8 @@ impl ClusterSettings {
         if let Some(rpc) = &settings.rpc {
             let weak = Arc::downgrade(&settings);
             rpc.serve(1, move |SettingsRequest(loss)| Some(weak.upgrade()?.own(loss)))?;
-            Task::start_for("settings", &settings, |settings| settings.request_votes())?;
         }
         Ok(settings)
-    }
-
-    /// Requests the flags of the members that run release 0.4, so that their masks apply here too.
-    fn request_votes(&self) -> Next {
-        let (Some(rpc), Some(voters)) = (&self.rpc, self.view.unregistered_voters()) else {
-            return Next::Done;
-        };
-        for broker in voters.into_iter().filter(|it| self.view.is_reachable_broker(*it)) {
-            if let Ok(response) = rpc.call(broker, &SettingsRequest(None)).wait(PEER_TIMEOUT) {
-                self.view.settings().set_requested(broker, &response.settings);
-            }
-        }
-        Next::After(if self.view.settings().history().is_pending { PENDING_INTERVAL } else { VOTE_INTERVAL })
     }
 
     /// Whether the broker knows the overrides, at least as of its last stop.
@@ -172,12 +152,6 @@ impl ClusterSettings {
             return Err(format!("{name} needs a backup store; start the brokers with --backup-store").into());
         }
         Ok(Change { setting, value })
-    }
-
-    /// Whether brokers of release 0.4, which would ignore the change, may be running or may return.
-    pub(crate) fn needs_upgrade(&self, change: &Change) -> bool {
-        let is_new = change.setting.is_inherited() || change.setting == OnlineSetting::DefaultTenantFallback;
-        is_new && !self.view.level().has(Capability::InheritedSettings)
     }
 
     /// Commits a change.

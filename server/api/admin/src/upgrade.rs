@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidemill_api::cluster::Formats;
 use tidemill_cluster::Release;
-use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 
@@ -24,7 +24,6 @@ impl ClusterRoutes {
         if node_id == view.broker_id() {
             let (version, agreed) = (env!("CARGO_PKG_VERSION").to_owned(), view.level().get());
             return Some(Release {
-                has_changes: view.map().placement_change() > 0,
                 candidate: view.candidate(),
                 version,
                 known: Level::LATEST,
@@ -58,13 +57,7 @@ impl ClusterRoutes {
             }
             Some(_) => None,
         };
-        // The new formats would not let its replicas found it, because they have no claims.
-        let is_unfounded = |partition: &PartitionId| view.leaders().leader(*partition).is_none();
-        let topics = view.catalog().topics();
-        let added = topics.iter().filter(|topic| !topic.is_deleted()).flat_map(|topic| topic.ids());
-        let unfounded =
-            added.filter(is_unfounded).map(|partition| format!("partition {partition} has not started"));
-        brokers.into_iter().filter_map(obstacle).chain(unfounded).collect()
+        brokers.into_iter().filter_map(obstacle).collect()
     }
 
     /// Switches all brokers to the newest formats, and waits until they have.
@@ -137,17 +130,10 @@ pub(crate) mod tests {
         let view = Arc::new(ClusterView::new("h0:26500".into(), map));
         let routes = ClusterRoutes::new(view.clone(), Vec::new());
         let (alive, own) = (MemberState::Alive, env!("CARGO_PKG_VERSION"));
-        let refused = |peers: Vec<Peer>| {
-            view.set_peers(peers);
-            routes.finish_upgrade().unwrap_err()
-        };
-        let error = refused(vec![peer(1, alive, "0.1.0")]);
-        assert!(error.contains("broker 1 runs Tidemill 0.1.0, broker 2 is not reachable"), "{error}");
-        let error = refused(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
-        assert!(error.contains("broker 2 is not reachable"), "{error}");
-        assert_eq!(view.catalog().placement().level(), Level::RELEASE_0_1, "nothing was agreed on");
-        // The thread that writes the data directory.
-        view.level().raise(Level::LATEST);
+        view.set_peers(vec![peer(1, alive, "0.1.0")]);
+        assert_eq!(routes.obstacles(), ["broker 1 runs Tidemill 0.1.0", "broker 2 is not reachable"]);
+        view.set_peers(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
+        assert_eq!(routes.obstacles(), ["broker 2 is not reachable"]);
         let agreed = Release::own(Level::LATEST, None);
         view.set_peers(vec![peer(1, alive, &agreed), peer(2, alive, &agreed)]);
         assert_eq!(routes.finish_upgrade().unwrap().in_use, Level::LATEST.release());

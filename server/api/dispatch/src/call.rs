@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::commands::{Command, Subject};
 use crate::error::unreadable;
 use crate::requests::{Attempt, Failure, Outcome, REFUSED_WAIT_MS_MAX, Reply, thread_local};
-use crate::{ApiError, Event, RequestContext, authorization, deletion, query_key};
+use crate::{ApiError, Event, RequestContext, authorization, query_key};
 
 /// The pending outcome of a sent request. Dropping it early means that the client disconnected.
 #[derive(Debug)]
@@ -137,9 +137,6 @@ pub(crate) async fn call_attempt(
         && let Some(Subject::Entities { keys: [key, _], .. }) = command.subject()
     {
         Box::pin(audit_location(principal, key)).await;
-    }
-    if let Some(resource_key) = command.deleted_resource() {
-        Box::pin(deletion::check_no_instances(resource_key, context)).await?;
     }
     let mut retained = RetainedRequest::new(command.awaits_result(), command);
     let (mut last_refusal, mut retries_end_at_ms) = (None, None);

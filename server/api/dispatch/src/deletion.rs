@@ -3,14 +3,11 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use tidemill_core::ids::Key;
-use tidemill_core::level::Capability;
 use tidemill_record::BatchOperationType;
+use tidemill_record::query::GetResourceKind;
 use tidemill_record::query::response::ResourceKind;
-use tidemill_record::query::{GetResourceKind, HasInstances};
 
 use crate::commands::{BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation, DeleteResource};
-use crate::requests::thread_local;
 use crate::tenant::Tenants;
 use crate::{ApiError, ErrorCode, RequestContext, call, query, query_key, topics};
 
@@ -67,9 +64,8 @@ pub async fn delete_resource(
     context: &RequestContext,
 ) -> Result<Deletion, ApiError> {
     let key = command.resource_key;
-    if !command.deletes_history || !topics::agreed_level().has(Capability::DeletionOperations) {
-        let deletion = if command.deletes_history { Deletion::Unverified } else { Deletion::Done(None) };
-        return call(command, context).await.map(|_| deletion);
+    if !command.deletes_history {
+        return call(command, context).await.map(|_| Deletion::Done(None));
     }
     let resource = identify(key, history, context).await;
     // Another replica or a quarantined file may still have an absent resource.
@@ -134,33 +130,4 @@ async fn conclude(
     let key = call(creation, &context).await?.key;
     call(ChangeBatchOperation { key, change: BatchChange::Resume(BatchPace::UNLIMITED) }, &context).await?;
     Ok(Deletion::Done(Some(HistoryOperation { key, operation_type })))
-}
-
-/// Checks that a process definition has no running instances on the other partitions of its topic. This applies only until
-/// the upgrade to release 0.3 is finished. From then on, such a definition drains.
-///
-/// An instance that starts after the query is safe: its partition keeps the definition until the instance ends.
-///
-/// # Errors
-/// FAILED_PRECONDITION if an instance runs on one of them, or the error of a partition that cannot be reached.
-pub(crate) async fn check_no_instances(resource_key: i64, context: &RequestContext) -> Result<(), ApiError> {
-    if thread_local::with(|requests| requests.level()).has(Capability::DrainingDeletion) {
-        return Ok(());
-    }
-    let topic = topics::choose_own(context, Tenants::None, resource_key).ok();
-    let found = topic.zip(Key::from_raw(resource_key).partition());
-    // Otherwise the command itself fails, with the proper error.
-    let Some((topic, own)) = found.filter(|(topic, own)| topic.contains(*own)) else { return Ok(()) };
-    for partition in topic.partitions().filter(|partition| *partition != own) {
-        let response =
-            query(&context.principal, partition, &HasInstances { definition_key: resource_key }).await?;
-        if response.parse()?.is_some_and(|running| running.has_instances) {
-            let message = format!(
-                "Command 'DELETE' rejected with code 'INVALID_STATE': Expected to delete resource with key \
-                 `{resource_key}` but there are still running instances"
-            );
-            return Err(ApiError::new(ErrorCode::FailedPrecondition, message));
-        }
-    }
-    Ok(())
 }

@@ -1,7 +1,6 @@
 //! Errors of requests, with the messages that clients of Zeebe match on. Each transport maps them to its own format.
 
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::UPGRADE_UNFINISHED;
 use tidemill_identity::{Refusal, RefusalKind};
 use tidemill_record::frame::AnswerFrame;
 use tidemill_record::submission::{DATA_CHANGED, KEY_REUSED, RULE_VIOLATED, USER_EXCLUDED};
@@ -94,7 +93,7 @@ impl ApiError {
     #[cold]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         let message = message.into();
-        let reason = Reason::of_code(code).refined(&message);
+        let reason = Reason::of_code(code);
         Self { code, reason, message, causes: Vec::new(), instance_key: None, job_key: None }
     }
 
@@ -250,12 +249,6 @@ pub fn ended(partition_id: PartitionId) -> ApiError {
 #[cold]
 pub fn unreadable(error: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::Internal, format!("Failed to decode the broker's response: {error}"))
-}
-
-/// A request that brokers of an earlier release would not understand.
-#[cold]
-pub fn upgrade_unfinished() -> ApiError {
-    ApiError::new(ErrorCode::FailedPrecondition, UPGRADE_UNFINISHED)
 }
 
 /// Converts a rejection to an error.

@@ -1,12 +1,10 @@
-//! Global task listeners. Partition 1 decides on changes and distributes them to all topics. Until an upgrade from release
-//! 0.3 is finished, it reaches only its own topic, and the gateway copies the listeners to the others.
+//! Global task listeners. Partition 1 decides on changes and distributes them to all topics.
 
 use crate::auth::Principal;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::Topic;
 use tidemill_core::InvalidValue;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_record::query::ListGlobalListeners;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, ListBuffer, ValueType};
@@ -14,7 +12,7 @@ use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, ListBuffe
 use crate::commands::{Command, Header, Scratch, put_value};
 use crate::error::invalid;
 use crate::route::Route;
-use crate::{ApiError, ErrorCode, RequestContext, call, query, topics};
+use crate::{ApiError, RequestContext, call, query};
 
 /// The definition of a global listener.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -117,20 +115,6 @@ impl Command for Change {
 }
 
 #[derive(Debug)]
-struct Replace(PartitionId, ListenerBatch);
-
-impl Command for Replace {
-    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        self.1.encode(&mut scratch.value);
-        Ok(Header::without_key(
-            ValueType::GlobalListenerBatch,
-            GlobalListenerBatchIntent::Configure,
-            Route::Partition(self.0),
-        ))
-    }
-}
-
-#[derive(Debug)]
 struct CopyToTopic(PartitionId);
 
 impl Command for CopyToTopic {
@@ -154,20 +138,7 @@ pub async fn change(
     listener: GlobalListener,
     context: &RequestContext,
 ) -> Result<(), ApiError> {
-    let is_distributed = topics::agreed_level().has(Capability::DistributedListeners);
-    let outcome = call(Change(intent, listener), context).await.map(drop);
-    if is_distributed {
-        return outcome;
-    }
-    // The repetition of a request that failed halfway is rejected with one of these.
-    if outcome
-        .as_ref()
-        .err()
-        .is_none_or(|error| matches!(error.code, ErrorCode::AlreadyExists | ErrorCode::NotFound))
-    {
-        copy_to(topics::all().get(1..).unwrap_or_default()).await?;
-    }
-    outcome
+    call(Change(intent, listener), context).await.map(drop)
 }
 
 /// Waits until a new topic has the listeners.
@@ -175,28 +146,5 @@ pub async fn change(
 /// # Errors
 /// The topic is unavailable.
 pub async fn await_copy(topic: &Topic) -> Result<(), ApiError> {
-    if !topics::agreed_level().has(Capability::DistributedListeners) {
-        return copy_to(std::slice::from_ref(topic)).await;
-    }
     call(CopyToTopic(topic.first()), &RequestContext::unrestricted()).await.map(drop)
-}
-
-/// Copies the listeners of the default topic to other topics, unless they have them already.
-async fn copy_to(others: &[Topic]) -> Result<(), ApiError> {
-    let all = topics::all();
-    let Some(default_topic) = all.first().filter(|_| !others.is_empty()) else { return Ok(()) };
-    // The listeners also apply to a topic whose creator has no access to the default one.
-    let context = RequestContext::unrestricted();
-    let batch = read(&context.principal, default_topic).await?.stored;
-    if batch.change_key == 0 {
-        return Ok(());
-    }
-    let mut outcome = Ok(());
-    for topic in others {
-        match call(Replace(topic.first(), batch.clone()), &context).await {
-            Err(error) if error.code != ErrorCode::AlreadyExists => outcome = Err(error),
-            _ => {}
-        }
-    }
-    outcome
 }

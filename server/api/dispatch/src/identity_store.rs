@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::auth::Principal;
 use tidemill_cluster::{OnlineSetting, TopicDirectory};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
 use tidemill_record::frame::encoded;
 use tidemill_record::query::response::IdentityRows;
@@ -102,14 +101,6 @@ fn parse<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, StoreError> {
 }
 
 impl<G: StoreGateway> Store for IdentityStore<G> {
-    fn is_enabled(&self) -> bool {
-        self.0.topics().level().has(Capability::IdentityStore)
-    }
-
-    fn knows_narrow_permissions(&self) -> bool {
-        self.0.topics().level().has(Capability::TaskPermissions)
-    }
-
     fn has_tenant_fallback(&self) -> Option<bool> {
         self.0.topics().settings().get(OnlineSetting::DefaultTenantFallback).map(|value| value == "true")
     }

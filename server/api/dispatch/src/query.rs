@@ -15,7 +15,7 @@ use crate::requests::{Failure, Refusal, Reply, thread_local};
 /// A partition's response, which contains a `T` as JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryResponse<T = ()> {
-    /// `None` if there is no such entity, or the broker is of an earlier release that does not know the query.
+    /// `None` if there is no such entity.
     pub json: Option<String>,
     /// The position of the next page.
     pub next: Option<i64>,

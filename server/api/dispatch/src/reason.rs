@@ -5,9 +5,6 @@ use crate::ErrorCode;
 /// The HTTP header and gRPC trailer that contains the [`Reason`] of an error.
 pub const REASON_HEADER: &str = "tidemill-reason";
 
-/// Every refusal that finishing the upgrade would end contains this advice.
-const UPGRADE_ADVICE: &str = "`tidemill cluster upgrade --finish`";
-
 macro_rules! reasons {
     ($($variant:ident = $name:literal,)+) => {
         /// The cause of an error. `docs/reference/errors.md` describes each.
@@ -45,7 +42,6 @@ reasons! {
     AlreadyExists = "ALREADY_EXISTS",
     InvalidState = "INVALID_STATE",
     FormDataChanged = "FORM_DATA_CHANGED",
-    UpgradeUnfinished = "UPGRADE_UNFINISHED",
     Unauthenticated = "UNAUTHENTICATED",
     PermissionDenied = "PERMISSION_DENIED",
     ForeignTenant = "FOREIGN_TENANT",
@@ -97,12 +93,5 @@ impl Reason {
             507 => Self::StorageFull,
             _ => Self::Internal,
         }
-    }
-
-    /// Recognizes a refusal because of an unfinished upgrade. The engine and other brokers report one only as text.
-    #[must_use]
-    pub fn refined(self, message: &str) -> Self {
-        let is_general = matches!(self, Self::InvalidArgument | Self::InvalidState | Self::Unavailable);
-        if is_general && message.contains(UPGRADE_ADVICE) { Self::UpgradeUnfinished } else { self }
     }
 }

@@ -3,7 +3,6 @@
 use crate::auth::Principal;
 use tidemill_cluster::Topic;
 use tidemill_core::ids::{Key, PartitionId};
-use tidemill_core::level::Level;
 
 use crate::error::invalid;
 use crate::requests::thread_local;
@@ -13,11 +12,6 @@ use crate::{ApiError, RequestContext};
 /// All topics of the cluster, in the order of their partitions. The default topic comes first.
 pub fn all() -> Vec<Topic> {
     thread_local::with(|requests| requests.topics().cloned().collect())
-}
-
-/// The formats that all brokers of the cluster can read.
-pub fn agreed_level() -> Level {
-    thread_local::with(|requests| requests.agreed_level())
 }
 
 /// Whether a named job limit may have hosts, as far as this broker knows without asking partition 1.

@@ -37,7 +37,7 @@ impl Problem {
             "Bad Request" => Reason::MalformedRequest,
             "ALREADY_EXISTS" => Reason::AlreadyExists,
             "RESOURCE_EXHAUSTED" => Reason::Backpressure,
-            _ => Reason::of_status(status).refined(&detail),
+            _ => Reason::of_status(status),
         };
         Self { status, title, detail, reason, job_key: None, retry_seconds: None }
     }

@@ -127,7 +127,7 @@ impl IntoResponse for HttpResponse {
         let status = StatusCode::from_u16(self.status).expect("handlers use valid statuses");
         let mut response = (status, [(CONTENT_TYPE, self.content_type)], self.body).into_response();
         if self.status >= 400 {
-            let general = Reason::of_status(self.status).refined(self.detail.as_deref().unwrap_or_default());
+            let general = Reason::of_status(self.status);
             crate::problem::add_reason(&mut response, self.reason.unwrap_or(general));
         }
         if let Some(detail) = self.detail {

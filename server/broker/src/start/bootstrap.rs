@@ -85,6 +85,7 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Boot
         refusal: (identity.is_candidate() && !identity.joined).then(|| refusal(config)).flatten(),
         awaits_order: config.settings.await_bootstrap(),
         record,
+        is_unregistered: identity.bootstrap.is_none(),
         joined: identity.joined,
         restored: identity.restored,
         // This includes partitions that are missing from the stored topics.

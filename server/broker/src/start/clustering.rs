@@ -16,11 +16,9 @@ use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_directory::{DataDirectory, Identity};
 use tidemill_net::gossip::{Member, MemberState};
-use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 use tidemill_net::{
     Discovery, Handoff, HubSettings, ListenerSettings, ListenerThread, PeerHub, PeerTls, Responder,
 };
-use tidemill_partition::BOOTSTRAP_GRACE_NS;
 use tidemill_shard::wiring::ShardSide;
 use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 
@@ -29,13 +27,6 @@ use crate::config::Config;
 
 /// The tenant byte of peer connections in the tokens of a shard's `Io`. Those of partitions count from 0.
 pub const HUB_TENANT: u8 = u8::MAX;
-const _: () = {
-    let detection_ns = SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX;
-    assert!(
-        BOOTSTRAP_GRACE_NS > detection_ns,
-        "a running broker must be detected before a group is bootstrapped without it"
-    );
-};
 /// The capacity of a shard's queues for leadership transfers and for cluster changes.
 const TRANSFER_COUNT_MAX: usize = 64;
 
@@ -61,6 +52,11 @@ fn shape_id(identity: &Identity) -> u64 {
     let shape = [identity.cluster_size, identity.partitions, identity.replication_factor];
     let shape: Vec<u8> = shape.iter().flat_map(|number| number.to_le_bytes()).collect();
     twox_hash::XxHash3_64::oneshot(&shape)
+}
+
+/// See [`tidemill_net::discovery`].
+pub(super) fn name_id(identity: &Identity) -> u64 {
+    cluster_id_of(&identity.cluster_name) ^ shape_id(identity)
 }
 
 /// Reads the epochs, and adds the addresses of this start.
@@ -111,7 +107,7 @@ impl Clustering {
             .isolated(identity.isolated);
         directory.topics().iter().for_each(|topic| map.add(topic));
         let view = ClusterView::new(config.cluster.advertised_grpc_addr.clone(), map);
-        let discovery = Discovery::new(cluster_id_of(&identity.cluster_name) ^ shape_id(identity));
+        let discovery = Discovery::new(name_id(identity));
         let view = Arc::new(
             view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.settings.zone.clone()),
         );

@@ -212,7 +212,6 @@ pub(super) fn open(
     let history = history
         .map(|local| HistorySearch::start(local, search_client, config.host.helper_threads()))
         .transpose();
-    let audit = audit.map(AuditSearch::start).transpose();
     let backends = Backends {
         metrics: health::metrics(view.clone(), registry.clone()),
         health: health::health(
@@ -225,7 +224,7 @@ pub(super) fn open(
         records: Arc::new(records),
         documents: wiring.documents,
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
-        audit: audit.map_err(|error| no_thread("rpc-audit", &error))?.map(|search| search as _),
+        audit: audit.map(|it| Arc::new(AuditSearch(it)) as _),
     };
     let parts = HttpParts { backends, routes };
     let opened = Gateway::start(setup, threads, wiring.topology, Some(parts), registry);

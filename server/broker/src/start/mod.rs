@@ -11,6 +11,7 @@ mod bootstrap;
 mod clustering;
 mod connectors;
 mod documents;
+mod earlier_release;
 mod endpoints;
 mod errors;
 mod exposed_endpoints;
@@ -68,7 +69,7 @@ pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoi
 
 /// Warns about an unfinished upgrade, which keeps new features from clients.
 fn warn_of_old_formats(directory: &DataDirectory) {
-    let level = directory.identity().level;
+    let level = directory.placement().level();
     if level < Level::LATEST && !directory.is_new() && !directory.identity().is_candidate() {
         tracing::warn!(
             "the data is still in the formats of release {level}, so a downgrade remains possible; run `tidemill cluster \
@@ -120,6 +121,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
              secrets are turned off"
         );
     }
+    earlier_release::leave_behind(config, &directory)?;
     warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
     // The checksum is added here if an earlier release or an operator has written the file. A full disk only delays that.

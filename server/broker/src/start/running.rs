@@ -167,7 +167,7 @@ impl Running {
             orders,
             (directory.clone(), view.clone()),
             Box::new(move |partition| journals.journal(partition)),
-            HistoryBackup::new(consumers.history.clone(), consumers.audit.clone(), view.level().clone()),
+            HistoryBackup::new(consumers.history.clone(), consumers.audit.clone()),
             documents.clone(),
             clock.clone(),
         );

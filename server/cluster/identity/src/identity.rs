@@ -246,7 +246,7 @@ impl Identity {
 
     /// Whether users and sessions are shared with a cluster.
     pub fn is_replicated(&self) -> bool {
-        self.replicator.as_ref().is_some_and(|it| it.store.is_enabled())
+        self.replicator.is_some()
     }
 
     /// The cluster's store, if it responded to the last poll.
@@ -276,7 +276,7 @@ impl Identity {
             edit(file)?;
             file.check_administrators(methods)
         };
-        match self.replicator.clone().filter(|it| it.store.is_enabled()) {
+        match self.replicator.clone() {
             Some(replicator) => replicator.change(Arc::new(edit), is_standalone).await,
             None if is_standalone => {
                 let (_exclusive, sources) = (self.file_edit.lock().await, self.shared.sources.clone());

@@ -8,7 +8,6 @@ use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, Store
 #[derive(Clone, Default)]
 pub struct State {
     pub is_down: bool,
-    pub is_upgrading: bool,
     pub write_count: usize,
     revision: i64,
     digest: String,
@@ -34,10 +33,6 @@ impl MemoryStore {
 }
 
 impl Store for MemoryStore {
-    fn is_enabled(&self) -> bool {
-        !self.state().is_upgrading
-    }
-
     fn read(&self, from: i64) -> StoreFuture<'_, Page> {
         self.request(|state| {
             let rows = state.rows.iter().filter(|(_, (revision, _))| (from..from + 50).contains(revision));

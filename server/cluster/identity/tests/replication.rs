@@ -163,17 +163,6 @@ async fn a_corrupt_local_copy_is_rebuilt() {
 }
 
 #[tokio::test]
-async fn each_broker_uses_its_own_file_until_the_upgrade_is_finished() {
-    let cluster = Cluster::new("upgrade");
-    cluster.store.state().is_upgrading = true;
-    let (a, b) = (cluster.start("a", FIRST).await, cluster.start("b", "[users.eve]").await);
-    assert!(matches!(a.identity.change(false, |_| Ok(())).await, Err(AccessError::NotReplicated)));
-    assert_eq!((b.users().await.as_str(), cluster.store.state().write_count), ("eve:", 0));
-    cluster.store.state().is_upgrading = false;
-    until("both files are merged", || async { b.users().await == "ann:reader bob:worker eve:" }).await;
-}
-
-#[tokio::test]
 async fn a_standalone_broker_keeps_a_complete_file_up_to_date() {
     let cluster = Cluster::new("standalone");
     let broker = cluster.start("a", &format!("# A comment\n{FIRST}")).await;

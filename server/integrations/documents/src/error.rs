@@ -26,9 +26,6 @@ pub enum DocumentError {
     /// The quota or the disk is exhausted.
     #[error("{0}")]
     Full(String),
-    /// The cluster's upgrade is not finished.
-    #[error("{}", tidemill_core::level::UPGRADE_UNFINISHED)]
-    UpgradeUnfinished,
     /// The broker runs without a store, for this reason.
     #[error("{0}")]
     NoStore(String),

@@ -11,7 +11,6 @@ use tidemill_cluster::{ClusterView, Lineage, Problem};
 use tidemill_core::ErrorContext;
 use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
-use tidemill_core::level::Capability;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
@@ -222,9 +221,6 @@ impl Documents {
 
     /// Refuses to store a document that a running broker could not serve, or that a backup would not include.
     fn check_cluster(&self, peers: &[BrokerId]) -> Result<(), DocumentError> {
-        if !self.view.level().has(Capability::Documents) {
-            return Err(DocumentError::UpgradeUnfinished);
-        }
         self.check_owner()?;
         self.check_sharing(peers)
     }

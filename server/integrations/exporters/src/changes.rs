@@ -123,7 +123,7 @@ impl SinkChange {
     }
 
     /// The sink's entry after the command.
-    pub(crate) fn changed_entry(&self, entries: &Entries, author: Author<'_>) -> Result<Entry, String> {
+    fn changed_entry(&self, entries: &Entries, author: Author<'_>) -> Result<Entry, String> {
         let (name, Author { broker, cluster_id, configured, .. }) = (&self.name, author);
         let old = entries.get(name).cloned().unwrap_or_default();
         // The version must increase even if another broker's clock is ahead.

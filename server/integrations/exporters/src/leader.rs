@@ -121,9 +121,7 @@ impl OpenSink for LeaderOnly {
         let Broker { view, state, .. } = &*self.broker;
         match (self.broker.topic(partition), view.own_term(partition)) {
             (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
-            (Some(_), Some(term)) if state.may_export(view, &self.name, self.generation) => {
-                Duty::Run { term }
-            }
+            (Some(_), Some(term)) if state.may_export(&self.name, self.generation) => Duty::Run { term },
             _ => Duty::Standby(state.persisted(&self.name, partition)),
         }
     }

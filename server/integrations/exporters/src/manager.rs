@@ -12,7 +12,6 @@ use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::RealFiles;
-use tidemill_core::level::Capability;
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
@@ -33,7 +32,7 @@ use crate::leader::{Broker, LeaderOnly};
 use crate::limits::LOG_BYTES_MIN;
 use crate::peers::Peers;
 use crate::replay::{self, LetterListing, ReplayStep};
-use crate::state::{Entries, Entry, Item, SINKS_ENTRY, SharedState, encode};
+use crate::state::{Entries, Entry, SINKS_ENTRY, SharedState, encode};
 use crate::targets::Environment;
 
 /// How often the state is saved and sent to the peers. This much may be exported again after a crash.
@@ -361,14 +360,14 @@ impl Exporters {
         is_complete.then(|| self.broker.state.entries()).ok_or(MetadataError::Unavailable)
     }
 
-    /// Stores the entries of release 0.3 once the upgrade is finished, and those of the primary after a promotion.
+    /// Stores the entries of release 0.3, and those of the primary after a promotion.
     fn import(&self) {
         let (view, entries) = (&self.broker.view, self.broker.state.entries());
         let is_missing = view.catalog().metadata().get(SINKS_ENTRY).is_none();
         let is_inherited =
             |entry: &Entry| self.settings.is_promoted && entry.is_inherited_by(view.cluster_id());
         let is_needed = entries.values().any(|entry| is_missing || is_inherited(entry));
-        if is_needed && view.catalog().has_metadata() && view.own_term(PartitionId::CATALOG).is_some() {
+        if is_needed && view.catalog().is_confirmed() && view.own_term(PartitionId::CATALOG).is_some() {
             // The next call repeats it.
             let _ = self.settings.metadata.update(SINKS_ENTRY, |metadata| {
                 let mut entries = entries_in(metadata, view.cluster_id(), || self.unimported_entries())?;
@@ -383,7 +382,7 @@ impl Exporters {
 
     /// Changes the entry of an exporter on all brokers.
     fn execute(&self, name: &str, command: SinkCommand) -> Result<(), MetadataError> {
-        let (view, state) = (&self.broker.view, &self.broker.state);
+        let view = &self.broker.view;
         let mut change = SinkChange::new(name, command);
         let author = || Author {
             broker: view.broker_id(),
@@ -391,24 +390,11 @@ impl Exporters {
             now_ms: self.broker.clock.wall().ms(),
             configured: &self.settings.configured,
         };
-        if view.level().has(Capability::MetadataStore) {
-            self.settings.metadata.update(SINKS_ENTRY, |metadata| {
-                change.content(metadata, author(), || self.unimported_entries())
-            })?;
-            self.reconcile(&mut self.lock());
-            return Ok(());
-        }
-        // Until the upgrade is finished, the entry is sent to the brokers that are reachable, as release 0.3 does.
-        if !view.live_leaders().contains_key(&PartitionId::CATALOG) || !view.topic_directory().is_complete() {
-            return Err(MetadataError::Unavailable);
-        }
-        let mut running = self.lock();
-        state.merge([Item::Sink(name.to_owned(), change.changed_entry(&state.entries(), author())?)], true);
-        let saved = state.save();
-        self.reconcile(&mut running);
-        drop(running);
-        self.broker.peers.push();
-        Ok(saved?)
+        self.settings.metadata.update(SINKS_ENTRY, |metadata| {
+            change.content(metadata, author(), || self.unimported_entries())
+        })?;
+        self.reconcile(&mut self.lock());
+        Ok(())
     }
 
     fn is_exporter(&self, name: &str) -> bool {
@@ -422,10 +408,6 @@ impl Exporters {
     /// # Errors
     /// The definition is invalid, or the name is in use.
     pub fn add(&self, name: &str, settings: Value) -> Result<(), MetadataError> {
-        if !self.broker.view.level().has(Capability::Sinks) {
-            let reason = "older releases do not export; run `tidemill cluster upgrade --finish` first";
-            return Err(reason.to_owned().into());
-        }
         self.parse(name, &settings)?;
         self.execute(name, SinkCommand::Add(settings))
     }
@@ -449,11 +431,6 @@ impl Exporters {
     /// # Errors
     /// It does not exist, the configuration file defines it, or the result is invalid or has another type.
     pub fn change(&self, name: &str, patch: &Value) -> Result<(), MetadataError> {
-        if !self.broker.view.level().has(Capability::MetadataStore) {
-            return Err("older releases cannot change a sink; run `tidemill cluster upgrade --finish` first"
-                .to_owned()
-                .into());
-        }
         let from = self.definition(name)?;
         let mut to = from.clone();
         merge(&mut to, patch);

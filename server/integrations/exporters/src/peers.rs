@@ -46,7 +46,6 @@ enum Request {
         sink: String,
         is_first: bool,
     },
-    /// Release 0.4 refuses these four.
     LetterCounts,
     Backlog,
     /// Lines of a removed broker's dead-letter file.
@@ -205,40 +204,24 @@ impl Peers {
     pub fn statuses(&self) -> (Vec<(BrokerId, Vec<SinkStatus>)>, Vec<LetterCount>) {
         let (peers, requests) = (self.reachable(), [Request::Status, Request::LetterCounts]);
         let requests = requests.iter().flat_map(|request| peers.iter().map(move |broker| (*broker, request)));
-        let (mut statuses, mut counts) = (Vec::new(), BTreeMap::new());
+        let (mut statuses, mut counts) = (Vec::new(), Vec::new());
         for (broker, response) in self.call_each(requests, STATUS_TIMEOUT) {
             match response {
-                Ok(Response::Status(list)) => {
-                    // Release 0.4 knows only those since its start. A later one sends the other response too.
-                    let rejected = list.iter().filter(|it| it.dead_letters > 0).map(|it| LetterCount {
-                        sink: it.sink.clone(),
-                        partition: it.partition,
-                        broker,
-                        count: it.dead_letters,
-                    });
-                    counts.insert(broker, rejected.collect::<Vec<_>>());
-                    statuses.push((broker, list));
-                }
-                Ok(Response::LetterCounts(stored)) => _ = counts.insert(broker, stored),
+                Ok(Response::Status(list)) => statuses.push((broker, list)),
+                Ok(Response::LetterCounts(stored)) => counts.extend(stored),
                 _ => {}
             }
         }
-        (statuses, counts.into_values().flatten().collect())
+        (statuses, counts)
     }
 
     /// Requests the dead-letter backlog of each reachable former member. `members` are the current ones.
     pub fn backlogs(&self, members: &[BrokerId]) -> BTreeMap<BrokerId, Backlog> {
         let mut removed = self.reachable();
         removed.retain(|broker| !members.contains(broker) && self.view.map().placement().has_had(*broker));
-        let requests = removed.iter().flat_map(|it| [(*it, &Request::Status), (*it, &Request::Backlog)]);
-        let responses = self.call_each(requests, STATUS_TIMEOUT);
-        let read = |pair: &[(BrokerId, Result<Response, CallError>)]| match (&pair[0].1, &pair[1].1) {
-            (_, Ok(Response::Backlog(backlog))) => backlog.clone(),
-            // Release 0.4 hands nothing over.
-            (Ok(_), Err(CallError::Refused)) => Some(Vec::new()),
-            _ => None,
-        };
-        removed.into_iter().zip(responses.chunks(2).map(read)).collect()
+        let responses = self.call_each(removed.into_iter().map(|it| (it, &Request::Backlog)), STATUS_TIMEOUT);
+        let read = |response| if let Ok(Response::Backlog(backlog)) = response { backlog } else { None };
+        responses.into_iter().map(|(broker, response)| (broker, read(response))).collect()
     }
 
     /// Stores dead letters on a member, preferably on a replica of their partition.

@@ -13,7 +13,6 @@ use tidemill_cluster::ClusterView;
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{Files, IoError, OpenOptions, replace_file};
-use tidemill_core::level::Capability;
 use tidemill_core::{Cause, ContextError, ErrorContext};
 use tidemill_sinks::SinkPosition;
 
@@ -215,13 +214,13 @@ impl SharedState {
     }
 
     /// Whether the entries can be trusted. Those in the file may include sinks that were removed while the broker was down.
-    pub fn is_current(&self, view: &ClusterView) -> bool {
-        self.lock().is_confirmed || !view.level().has(Capability::MetadataStore)
+    pub fn is_current(&self) -> bool {
+        self.lock().is_confirmed
     }
 
     /// Whether this generation of a sink is known to be the current one.
-    pub(crate) fn may_export(&self, view: &ClusterView, name: &str, generation: i64) -> bool {
-        self.is_current(view) && self.lock().generation(name) == generation
+    pub(crate) fn may_export(&self, name: &str, generation: i64) -> bool {
+        self.is_current() && self.lock().generation(name) == generation
     }
 
     /// Replaces all entries with the committed ones, and drops the checkpoints of other generations.
@@ -324,7 +323,6 @@ fn write(files: &dyn Files, path: &Path, bytes: &[u8]) -> Result<(), IoError> {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_core::level::Level;
 
     use tidemill_cluster::{CatalogContents, Distribution, Metadata, PartitionMap};
     use tidemill_core::ids::BrokerId;
@@ -377,17 +375,15 @@ mod tests {
         let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), BrokerId(0), 1);
         let (state, view) = (empty(), ClusterView::new(String::new(), map));
         state.merge([entry(1)], false);
-        assert!(state.may_export(&view, "a", 1), "release 0.3 has no metadata store");
-        view.level().raise(Level::RELEASE_0_4);
         state.follow(&view);
-        assert!(!state.may_export(&view, "a", 1));
+        assert!(!state.may_export("a", 1));
         let content =
             &encode(&Entries::from([("a".to_owned(), Entry { generation: 2, ..Entry::default() })]));
-        let metadata = Some(Metadata::new(1, [MetadataValue { name: SINKS_ENTRY, revision: 1, content }]));
+        let metadata = Metadata::new(1, [MetadataValue { name: SINKS_ENTRY, revision: 1, content }]);
         view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
-        view.catalog().confirm(true);
+        view.catalog().confirm();
         state.follow(&view);
-        assert_eq!([1, 2].map(|generation| state.may_export(&view, "a", generation)), [false, true]);
+        assert_eq!([1, 2].map(|generation| state.may_export("a", generation)), [false, true]);
     }
 
     #[test]

@@ -1,13 +1,11 @@
-//! How a replica becomes a member: it bootstraps the group, or the leader adds it. [`super::bootstrap`] explains why
-//! the replicas have to query each other, and `raft/src/recovery.rs` explains how a replica with amnesia rejoins.
+//! The transitions of a replica's status. `raft/src/recovery.rs` explains how a replica with amnesia rejoins.
 
 use tidemill_core::ids::{BrokerId, Index, PartitionId, Term};
 use tidemill_core::random::Random;
 use tidemill_raft::{NodeId, Raft};
 
-use super::bootstrap::{Bootstrap, BootstrapMessage, BootstrapStep};
 use super::replica_state::{ReplicaState, ReplicaStatus};
-use super::seed::SeedCheck;
+use super::seed::{SeedCheck, SeedMessage};
 use crate::consensus::hard_state_file::HardStateFile;
 use crate::{ConsensusSettings, Peers, ReplicaFrame};
 
@@ -19,34 +17,16 @@ const MESSAGE_COUNT_MAX: usize = 64;
 pub(crate) struct JoinState {
     partition: PartitionId,
     status: ReplicaStatus,
-    /// While the replica is fresh.
-    bootstrap: Option<Bootstrap>,
     /// While the replica is a seed that has not heard from all other members.
     seed_check: Option<SeedCheck>,
-    /// The status that takes effect once it is durable.
-    undurable: Option<ReplicaStatus>,
-    messages: Vec<(NodeId, BootstrapMessage)>,
-    /// Whether the replica has bootstrapped its group since startup.
-    pub(crate) has_founded: bool,
+    messages: Vec<(NodeId, SeedMessage)>,
 }
 
 impl JoinState {
     pub(crate) fn new(partition: PartitionId, status: ReplicaStatus, consensus: &ConsensusSettings) -> Self {
-        let bootstrap = (status.state == ReplicaState::Fresh).then(|| {
-            let (me, initial_members) = (consensus.node, &consensus.initial_members.voters);
-            Bootstrap::new(me, status.incarnation, initial_members, mixed(consensus.seed))
-        });
         let seed_check = (status.state == ReplicaState::Forced && status.is_seed())
             .then(|| SeedCheck::new(consensus.node, &consensus.target, mixed(consensus.seed)));
-        Self {
-            partition,
-            status,
-            bootstrap,
-            seed_check,
-            undurable: None,
-            messages: Vec::new(),
-            has_founded: false,
-        }
+        Self { partition, status, seed_check, messages: Vec::new() }
     }
 
     pub(crate) fn state(&self) -> ReplicaState {
@@ -83,68 +63,17 @@ impl JoinState {
     /// Changes the state, drops the list of initial members, and queues the write.
     pub(crate) fn enter(&mut self, state: ReplicaState, hard_state: &mut HardStateFile) {
         self.status = ReplicaStatus::new(state, self.status.incarnation);
-        (self.bootstrap, self.seed_check, self.undurable) = (None, None, None);
+        self.seed_check = None;
         hard_state.write_status(self.status);
     }
 
-    /// Advances the bootstrap protocol or the seed check by one tick.
-    pub(crate) fn tick(&mut self, hard_state: &mut HardStateFile, raft: &mut Raft) {
+    /// Advances the seed check by one tick.
+    pub(crate) fn tick(&mut self, raft: &mut Raft) {
         if self.seed_check.take_if(|check| check.has_passed()).is_some() {
             raft.campaign();
         }
         if let Some(check) = &mut self.seed_check {
             check.tick(self.partition).into_iter().for_each(|(to, query)| self.send(to, query));
-        }
-        if self.undurable.is_some() {
-            return;
-        }
-        let Some(bootstrap) = &mut self.bootstrap else { return };
-        if let Some(silent) = bootstrap.silent() {
-            let brokers: Vec<_> = silent.iter().filter_map(|id| id.broker()).collect();
-            tracing::warn!(
-                partition = self.partition.get(),
-                ?brokers,
-                "waiting for these brokers, which are needed to bootstrap the partition or to confirm that it already exists"
-            );
-        }
-        let step = bootstrap.tick();
-        self.take_step(step, hard_state);
-    }
-
-    fn take_step(&mut self, step: BootstrapStep, hard_state: &mut HardStateFile) {
-        let Some(bootstrap) = &mut self.bootstrap else { return };
-        let incarnation = self.status.incarnation;
-        let decided = match step {
-            BootstrapStep::Wait => return,
-            BootstrapStep::SendQueries => {
-                let (recipients, query) = bootstrap.queries();
-                recipients.into_iter().for_each(|to| self.send(to, query));
-                return;
-            }
-            BootstrapStep::InitialMember(initial_members) => {
-                ReplicaStatus { state: ReplicaState::Member, incarnation, initial_members }
-            }
-            BootstrapStep::Amnesiac(why) => {
-                tracing::warn!(
-                    partition = self.partition.get(),
-                    "{why}; this replica waits for the leader to add it as a learner and send it the log"
-                );
-                ReplicaStatus::new(ReplicaState::Amnesiac, incarnation)
-            }
-        };
-        self.undurable = Some(decided);
-        hard_state.write_status(decided);
-    }
-
-    /// Called after each write of the hard state file. Adopts the result of the bootstrap once it is durable.
-    pub(crate) fn on_written(&mut self, hard_state: &HardStateFile, raft: &mut Raft) {
-        let Some(decided) = self.undurable.filter(|decided| *decided == hard_state.status()) else { return };
-        assert!(self.state() == ReplicaState::Fresh, "only a fresh replica bootstraps");
-        (self.status, self.undurable, self.bootstrap) = (decided, None, None);
-        if decided.state == ReplicaState::Member {
-            tracing::info!(partition = self.partition.get(), "founded");
-            raft.bootstrap();
-            self.has_founded = true;
         }
     }
 
@@ -166,9 +95,6 @@ impl JoinState {
         if self.is_checking_seed() {
             self.discard_seed(hard_state);
         }
-        if let Some(bootstrap) = &mut self.bootstrap {
-            bootstrap.note_leader_contact();
-        }
     }
 
     pub(crate) fn on_message(
@@ -178,26 +104,16 @@ impl JoinState {
         hard_state: &mut HardStateFile,
         raft: &Raft,
     ) {
-        match BootstrapMessage::decode(body) {
+        match SeedMessage::decode(body) {
             None => {
                 let broker = from.broker().map(BrokerId::get);
-                tracing::warn!(partition = self.partition.get(), broker, "cannot decode a bootstrap message");
+                tracing::warn!(partition = self.partition.get(), broker, "cannot decode a seed message");
             }
-            // Do not reply while the status is being written.
-            Some(_) if self.undurable.is_some() => {}
-            Some(BootstrapMessage::Query { round, of }) => {
-                self.send(from, BootstrapMessage::Reply { round, of, status: hard_state.status() });
-            }
-            Some(BootstrapMessage::Reply { round, of, status }) => {
-                let Some(bootstrap) = &mut self.bootstrap else { return };
-                let step = bootstrap.on_reply(from, (round, of), status);
-                self.take_step(step, hard_state);
-            }
-            Some(BootstrapMessage::SeedQuery { round }) => {
+            Some(SeedMessage::Query { round }) => {
                 let is_unused = raft.hard_state().term == Term::ZERO && raft.log().last() == Index::ZERO;
-                self.send(from, BootstrapMessage::SeedReply { round, is_unused });
+                self.send(from, SeedMessage::Reply { round, is_unused });
             }
-            Some(BootstrapMessage::SeedReply { round, is_unused }) => {
+            Some(SeedMessage::Reply { round, is_unused }) => {
                 if self.seed_check.as_mut().is_some_and(|check| check.on_reply(from, round, is_unused)) {
                     self.discard_seed(hard_state);
                 }
@@ -205,19 +121,17 @@ impl JoinState {
         }
     }
 
-    fn send(&mut self, to: NodeId, message: BootstrapMessage) {
+    fn send(&mut self, to: NodeId, message: SeedMessage) {
         if self.messages.len() < MESSAGE_COUNT_MAX {
             self.messages.push((to, message));
         }
     }
 
     pub(crate) fn send_messages(&mut self, peers: &mut dyn Peers) {
-        let mut bytes = Vec::new();
         for (to, message) in self.messages.drain(..) {
-            bytes.clear();
-            message.encode(&mut bytes);
             // Lost queries are retried.
-            let _ = peers.send(to, self.partition, ReplicaFrame::Bootstrap, &[&bytes]);
+            let _ =
+                peers.send(to, self.partition, ReplicaFrame::Bootstrap, &[message.encode().as_flattened()]);
         }
     }
 }

@@ -1,6 +1,5 @@
-//! The membership of a partition's Raft group: bootstrap, joining and reconfiguration.
+//! The membership of a partition's Raft group: joining and reconfiguration.
 
-pub(crate) mod bootstrap;
 mod configuration;
 mod join;
 mod reconfigure;
@@ -13,7 +12,6 @@ use tidemill_core::ids::{Index, PartitionId};
 use tidemill_core::invariant::{Violation, ensure};
 use tidemill_raft::{Configuration, ConfigurationChange, MemberSet, NodeId, Raft};
 
-pub use bootstrap::BOOTSTRAP_GRACE_NS;
 pub(crate) use configuration::{changed, put_configuration, take_configuration};
 pub(crate) use join::JoinState;
 pub(crate) use reconfigure::MemberStep;
@@ -47,14 +45,9 @@ impl Membership {
         Self { partition, join, target, configuration, configured_at, changes, settled_ticks: 0 }
     }
 
-    /// Whether the disk is empty and the replica does not know yet whether its group has been bootstrapped.
-    pub(crate) fn is_fresh(&self) -> bool {
-        self.join.state() == ReplicaState::Fresh
-    }
-
     /// Whether incoming Raft messages must be dropped.
     pub(crate) fn ignores_consensus(&self) -> bool {
-        self.is_fresh() || self.join.is_checking_seed() || self.is_superseded()
+        self.join.is_checking_seed() || self.is_superseded()
     }
 
     /// Whether a forced recovery is in progress.

@@ -1,11 +1,8 @@
 //! The membership status of a replica: whether its votes count, and the identity of its disk.
 //!
 //! ```text
-//!            the entire core is fresh, or its members list this disk
-//!   fresh ───────────────────────────────────────────────────────────▶ member
-//!     │                                                                  ▲
-//!     └─ a core replica is no longer fresh and does not list it ──▶ amnesiac ─ rejoined as a learner
-//!                                               (also: the disk was lost)
+//!   empty disk ─ it has the claim to bootstrap ─▶ member
+//!   any other empty or incomplete disk ─▶ amnesiac ─ rejoined as a learner ─▶ member
 //!   any ─ an operator forces it ─▶ forced ─ its recovery entries are committed ─▶ member
 //!   any ─ learns of a later generation, or is outvoted ─▶ superseded ─ its files are quarantined ─▶ amnesiac
 //!
@@ -54,11 +51,6 @@ impl InitialMembers {
             self.count += 1;
         }
     }
-
-    /// Whether the group was bootstrapped with this disk.
-    pub fn contains(&self, node: NodeId, incarnation: u64) -> bool {
-        self.disks[..self.count].contains(&(node, incarnation))
-    }
 }
 
 /// The status of a replica, stored with its vote.
@@ -69,7 +61,7 @@ pub struct ReplicaStatus {
     /// Identifies its disk. It is a random number that is drawn whenever the disk is found empty or corrupt, or 0 if
     /// the disk predates this field.
     pub incarnation: u64,
-    /// The disks of all initial members, if this replica is one of them.
+    /// The disk of a seed. Releases up to 0.3 listed the disks of all initial members.
     pub initial_members: InitialMembers,
 }
 
@@ -145,7 +137,6 @@ mod tests {
                 status.encode(&mut bytes);
                 assert_eq!(ReplicaStatus::decode(&bytes), Some(status));
                 assert_eq!(ReplicaStatus::decode(&bytes[1..]), None);
-                assert_eq!(status.initial_members.contains(NodeId::new(1), 70), node > 0);
                 status.initial_members.insert(NodeId::new(node + 1), node + 70);
             }
         }

@@ -18,8 +18,6 @@
 use tidemill_core::ids::PartitionId;
 use tidemill_raft::{MemberSet, NodeId};
 
-use super::bootstrap::BootstrapMessage;
-
 /// Ticks between two queries to a member.
 const QUERY_INTERVAL_TICKS: u32 = 2;
 /// Ticks between two warnings about members that do not respond.
@@ -46,7 +44,7 @@ impl SeedCheck {
     }
 
     /// Counts a tick. Returns the queries to send.
-    pub(super) fn tick(&mut self, partition: PartitionId) -> Vec<(NodeId, BootstrapMessage)> {
+    pub(super) fn tick(&mut self, partition: PartitionId) -> Vec<(NodeId, SeedMessage)> {
         self.ticks = self.ticks.wrapping_add(1);
         if self.ticks.is_multiple_of(WARNING_INTERVAL_TICKS) {
             let brokers: Vec<_> = self.missing.iter().filter_map(|id| id.broker()).collect();
@@ -60,7 +58,7 @@ impl SeedCheck {
         if self.ticks % QUERY_INTERVAL_TICKS != 1 {
             return Vec::new();
         }
-        self.missing.iter().map(|to| (*to, BootstrapMessage::SeedQuery { round: self.round })).collect()
+        self.missing.iter().map(|to| (*to, SeedMessage::Query { round: self.round })).collect()
     }
 
     /// Handles a response. Returns whether it shows that the group has been started before.
@@ -72,5 +70,34 @@ impl SeedCheck {
             self.missing.retain(|member| *member != from);
         }
         !is_unused
+    }
+}
+
+/// A message of the check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SeedMessage {
+    /// Asks whether a replica has ever taken part in the group.
+    Query { round: u64 },
+    /// The replica is unused if it has neither a term nor a log.
+    Reply { round: u64, is_unused: bool },
+}
+
+impl SeedMessage {
+    /// The kind, the round and the result, each as a little-endian u64.
+    pub(super) fn encode(self) -> [[u8; 8]; 3] {
+        let numbers = match self {
+            Self::Query { round } => [2, round, 0],
+            Self::Reply { round, is_unused } => [3, round, is_unused.into()],
+        };
+        numbers.map(u64::to_le_bytes)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (&[kind, round, result], []) = bytes.as_chunks() else { return None };
+        match [kind, round, result].map(u64::from_le_bytes) {
+            [2, round, _] => Some(Self::Query { round }),
+            [3, round, result] => Some(Self::Reply { round, is_unused: result == 1 }),
+            _ => None,
+        }
     }
 }

@@ -141,9 +141,7 @@ impl Partition {
         let log_start =
             LogPosition { index: 0, chain: Some(chain_start(identity)), term: 0, next_position: 1 };
         let base = loaded.map_or(log_start, |loaded| loaded.log_position());
-        let mut join = JoinState::new(id, status, &consensus);
-        // A single-replica group bootstraps by itself. Later startups find its leader's first entry in the log.
-        join.has_founded = is_alone && last == 0;
+        let join = JoinState::new(id, status, &consensus);
         // The configuration may be that of an earlier entry.
         let configuration = (replayed.configuration, replayed.applied);
         let spill_token = Token(settings.snapshots.token_base.0 + (1 << Options::TOKEN_BITS));

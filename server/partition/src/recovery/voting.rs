@@ -109,19 +109,13 @@ impl Findings<'_> {
             Found::Absent | Found::Nothing => match consensus.if_empty {
                 EmptyReplica::Bootstraps => ReplicaStatus::new(ReplicaState::Member, disk),
                 EmptyReplica::Joins => amnesiac,
-                EmptyReplica::QueriesPeers => ReplicaStatus::new(ReplicaState::Fresh, disk),
             },
             // The log is empty, but it had committed entries when the hard state was written.
             Found::State(vote) if last == Index::ZERO && vote.committed > Index::ZERO => amnesiac,
             Found::State(vote) => {
-                let took_part = last > Index::ZERO || vote.state.term > Term::ZERO;
-                let state = vote.status.state;
-                // A fresh replica has no term or log. If it does, it crashed before its amnesia became durable.
-                let forgot =
-                    state == ReplicaState::Fresh && (took_part || consensus.if_empty == EmptyReplica::Joins);
                 // The leader may consider it rejoined although that never became durable here. A new incarnation tells the
                 // leader that it has to rejoin again.
-                let forgets = forgot || state == ReplicaState::Amnesiac;
+                let forgets = matches!(vote.status.state, ReplicaState::Fresh | ReplicaState::Amnesiac);
                 if forgets { amnesiac } else { vote.status }
             }
         }

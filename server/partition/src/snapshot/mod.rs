@@ -66,7 +66,7 @@ pub use stored::StoredState;
 
 use compaction::Compaction;
 use receiving::{IncomingSnapshot, RECEIVING};
-use schedule::{Schedule, allows_checkpoints};
+use schedule::Schedule;
 use sending::{SENDING, Transfers};
 use task::{SnapshotTask, TaskResult, WRITING};
 use verification::Verification;
@@ -366,15 +366,12 @@ impl Snapshots {
         let mut configuration = Vec::new();
         put_configuration(&mut configuration);
         assert_eq!(engine.next_position(), next_position, "the engine must be at the snapshot's entry");
-        let files: BTreeMap<_, _> = match allows_checkpoints(engine) {
-            true => engine
-                .spilling()
-                .used_files()
-                .keys()
-                .map(|file| (*file, spill.by_number[file].clone()))
-                .collect(),
-            false => BTreeMap::new(),
-        };
+        let files: BTreeMap<_, _> = engine
+            .spilling()
+            .used_files()
+            .keys()
+            .map(|file| (*file, spill.by_number[file].clone()))
+            .collect();
         let meta = SnapshotMeta {
             index,
             term,

@@ -3,7 +3,6 @@
 //! A snapshot is due when the log has grown in proportion to the cost of the snapshot, or when replacing the retained
 //! snapshots would release disk space. The second reason also applies to a partition that is idle.
 
-use tidemill_core::level::Capability;
 use tidemill_engine::Engine;
 use tidemill_journal::Journal;
 
@@ -53,11 +52,6 @@ impl Schedule {
     }
 }
 
-/// Whether checkpoints and revisions may be written. Earlier releases cannot read them after a downgrade.
-pub(super) fn allows_checkpoints(engine: &Engine) -> bool {
-    engine.agreed_level().has(Capability::Checkpoints)
-}
-
 impl Snapshots {
     /// The usual log between two snapshots, bytes. It amortizes the cost of the newest one.
     pub(super) fn interval_bytes(&self) -> u64 {
@@ -103,8 +97,7 @@ impl Snapshots {
             schedule.next_cleanup_ns = now_ns + CLEANUP_NS;
             let holds_files = self.store.retained.iter().any(|it| obsolete_bytes(&it.meta) > 0);
             let has_long_log = schedule.log_bytes(journal) >= self.settings.log_bytes;
-            self.schedule.is_cleanup_due =
-                has_long_log || allows_checkpoints(engine) && (holds_files || self.wastes_space(engine));
+            self.schedule.is_cleanup_due = has_long_log || holds_files || self.wastes_space(engine);
         }
     }
 
@@ -151,7 +144,6 @@ impl Snapshots {
                 }
             }
         };
-        (schedule.is_cleanup_due || self.store.newest().is_some_and(is_outdated))
-            && allows_checkpoints(engine)
+        schedule.is_cleanup_due || self.store.newest().is_some_and(is_outdated)
     }
 }

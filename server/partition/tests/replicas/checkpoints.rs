@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use tidemill_core::io::Files;
 use tidemill_core::io::sim::Fault;
-use tidemill_core::level::Level;
 use tidemill_journal::{Identity, checksum};
 use tidemill_partition::snapshot::{
     CheckpointSettings, OpenSnapshot, SnapshotMeta, SnapshotStatus, open_up_to,
@@ -302,25 +301,6 @@ fn an_open_checkpoint_stays_readable_after_its_files_are_deleted() {
     assert!(before.iter().all(SnapshotMeta::is_checkpoint) && !paths(&world, ".rows").contains(&former[0]));
     let after = open.iter().map(|snapshot| snapshot.read(&world.replicas[0].disk, &mut |_| {}).unwrap());
     assert_eq!(after.collect::<Vec<_>>(), before);
-}
-
-#[test]
-fn snapshots_have_format_1_until_the_upgrade_is_finished() {
-    let mut world =
-        fill(World::with(117, 1, Profile { level: Level::RELEASE_0_2, hot_bytes_max: 20_000, ..QUICK }));
-    let waiting = jobs(&world);
-    corrupt(&world, ".a.rows");
-    next_snapshot(&mut world);
-    idle(&mut world, 3);
-    for path in paths(&world, ".snapshot") {
-        assert_eq!(world.replicas[0].disk.content(&path).unwrap()[..8], *b"TMSN\x01\0\0\0");
-        assert_eq!(path.file_stem().unwrap().len(), 16, "release 0.2 knows no revisions");
-    }
-    world.profile.level = Level::RELEASE_0_3;
-    restart(&mut world);
-    idle(&mut world, 1);
-    assert!(read_all(&world, 0)[0].is_checkpoint());
-    check_instances(&mut world, &waiting);
 }
 
 #[test]

@@ -129,7 +129,7 @@ fn crash_all(world: &mut World) {
 /// A group with several log segments, whose replicas are all down.
 fn stopped_group(seed: u64) -> World {
     let mut world = chaos(seed, 300, false);
-    for _ in 0..120 {
+    for _ in 0..150 {
         for _ in 0..4 {
             if let Some(leader) = world.leader() {
                 world.publish(leader, None);

@@ -11,9 +11,6 @@ fn rounds(world: &mut World, count: usize) {
     (0..count).for_each(|_| world.reliable_round());
 }
 
-/// Enough rounds for two of three replicas to bootstrap their group. They wait 400 ticks for the third.
-const PARTIAL_BOOTSTRAP_ROUNDS: usize = 460;
-
 /// Runs until a leader is serving. Returns the number of rounds, which equals the number of ticks.
 fn until_served(world: &mut World, count_max: usize) -> Option<usize> {
     (1..=count_max).find(|_| {
@@ -60,32 +57,18 @@ fn a_new_group_bootstraps_immediately() {
         until_served(&mut world, 40)
     };
     assert!(ticks.is_some_and(|ticks| ticks <= 18), "450 ms: {ticks:?}");
-    let mut two = World::idle(1, 3);
-    (0..2).for_each(|node| two.start(node));
-    let ticks = until_served(&mut two, PARTIAL_BOOTSTRAP_ROUNDS);
-    assert!(ticks.is_some_and(|ticks| ticks > 400), "two of three wait ten seconds for the third: {ticks:?}");
 }
 
 #[test]
 fn an_initial_member_that_starts_late_joins() {
     let mut world = World::idle(2, 3);
     (0..2).for_each(|node| world.start(node));
-    assert!(until_served(&mut world, PARTIAL_BOOTSTRAP_ROUNDS).is_some());
+    assert!(until_served(&mut world, 60).is_some());
     publish_some(&mut world, 10);
     world.start(2);
     until_all_vote(&mut world);
     assert_eq!(world.clients.done.len(), 10);
     check_acknowledged(&mut world);
-}
-
-#[test]
-fn bootstrap_waits_for_all_core_members() {
-    let mut world = World::idle(3, 3);
-    (1..3).for_each(|node| world.start(node));
-    assert_eq!(until_served(&mut world, 2 * PARTIAL_BOOTSTRAP_ROUNDS), None);
-    world.start(0);
-    assert!(until_served(&mut world, 40).is_some());
-    until_all_vote(&mut world);
 }
 
 /// Only A and B have some entries, and B loses its disk. B and C must not elect a leader without A.
@@ -96,7 +79,7 @@ fn no_leader_is_elected_without_the_only_copy_of_committed_entries() {
             let mut world = World::idle(seed, 3);
             (0..2).for_each(|node| world.start(node));
             if late {
-                assert!(until_served(&mut world, PARTIAL_BOOTSTRAP_ROUNDS).is_some());
+                assert!(until_served(&mut world, 60).is_some());
             } else {
                 world.start(2);
                 assert!(until_served(&mut world, 60).is_some());
@@ -121,16 +104,8 @@ fn no_leader_is_elected_without_the_only_copy_of_committed_entries() {
                 assert!(!leads(loses) && !leads(2), "a leader without the committed entries");
             }
             world.isolated = None;
-            if late {
-                // Only one of the three replicas has a complete log, so the group must not recover automatically.
-                rounds(&mut world, 400);
-                assert!(
-                    world.leader().is_none() && !world.replicas[2].partition.as_ref().unwrap().is_member()
-                );
-            } else {
-                until_all_vote(&mut world);
-                check_acknowledged(&mut world);
-            }
+            until_all_vote(&mut world);
+            check_acknowledged(&mut world);
         });
     }
 }

@@ -9,7 +9,6 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::{SimDisk, SimIo};
 use tidemill_core::io::{Io, Token};
-use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::metrics::Registry;
 use tidemill_core::random::Random;
 use tidemill_core::stages::StageHistograms;
@@ -18,8 +17,8 @@ use tidemill_engine::{Command, EngineConfig};
 use tidemill_journal::{Identity, Options};
 use tidemill_partition::snapshot::{CheckpointSettings, Helper, SnapshotSettings};
 use tidemill_partition::{
-    ComparisonMetrics, ConsensusSettings, LagMetrics, Partition, PartitionSettings, Peers, QueryMetrics,
-    ReplicaFrame,
+    ComparisonMetrics, ConsensusSettings, EmptyReplica, LagMetrics, Partition, PartitionSettings, Peers,
+    QueryMetrics, ReplicaFrame,
 };
 use tidemill_raft::{NodeId, generation_of};
 use tidemill_record::frame::encoded;
@@ -93,7 +92,6 @@ pub const NO_SNAPSHOTS: Profile = Profile {
     chunk_bytes: 1 << 18,
     hot_bytes_max: usize::MAX,
     checkpoints: CheckpointSettings::NONE,
-    level: Level::LATEST,
 };
 
 /// The settings that tests can vary.
@@ -108,7 +106,6 @@ pub struct Profile {
     /// Rows beyond this size are evicted from memory.
     pub hot_bytes_max: usize,
     pub checkpoints: CheckpointSettings,
-    pub level: Level,
 }
 
 /// A query that the engines of these tests are configured to fail on.
@@ -139,11 +136,7 @@ fn settings(node: usize, initial_member_count: usize, seed: u64, profile: Profil
             checkpoints: profile.checkpoints,
         },
         helper: Helper::inline(),
-        engine: EngineConfig {
-            failing_on: Some(BROKEN.as_bytes()),
-            level: AgreedLevel::new(profile.level),
-            ..EngineConfig::single()
-        },
+        engine: EngineConfig { failing_on: Some(BROKEN.as_bytes()), ..EngineConfig::single() },
         directory: PathBuf::from("partition-1"),
         journal,
         consensus,
@@ -224,6 +217,9 @@ impl World {
         replica.io = replica.disk.io(64);
         let seed = self.seed * 1000 + replica.starts * 10 + node as u64;
         let mut settings = settings(node, count, seed, self.profile);
+        if replica.starts == 1 {
+            settings.consensus.if_empty = EmptyReplica::Bootstraps;
+        }
         settings.consensus.zones.clone_from(&self.zones);
         if let Some(target) = &self.target {
             settings.consensus = settings.consensus.moved_to(target);

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_record::DEFAULT_TENANT;
 use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
@@ -246,9 +246,6 @@ impl History {
     /// The disk failed.
     pub fn export(&self, partition: PartitionId) -> io::Result<Option<Export>> {
         let (files, gate) = (self.settings.files(partition), self.lock().get(&partition).cloned());
-        // Release 0.3 would ignore the tail, which no checkpoint has at that level.
-        let gate = gate
-            .filter(|_| self.cluster().is_none_or(|cluster| cluster.level().has(Capability::HistoryTail)));
         match gate.and_then(|gate| Export::of_published(&files, &gate)) {
             None if files.running().exists() => Export::of_checkpoint(files).map_err(io::Error::other),
             export => Ok(export),

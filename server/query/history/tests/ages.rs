@@ -43,7 +43,7 @@ fn slots_follow_starts_ends_and_migrations() {
         let histories = [
             History::new(own, clock.clone()),
             History::new(settings(&folders[1].0), clock.clone())
-                .with_cluster(Arc::new(AtLevel(Level::RELEASE_0_3))),
+                .with_cluster(Arc::new(AtLevel(Level::of_release("0.3.0")))),
         ];
         let mut stores = histories.each_ref().map(|it| it.open(PartitionId::FIRST).unwrap());
         let (mut log, mut random, mut running) = (Log::new(PartitionId::FIRST), Random::new(7), Vec::new());

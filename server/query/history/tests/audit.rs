@@ -64,8 +64,7 @@ fn serve(log: &Arc<AuditLog>, request: &Request, tenants: Option<&[String]>) -> 
     let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
     let peers = PeerClient::new(Arc::new(ClusterView::new(String::new(), map)), Clock::system(), None);
     let scope = Scope { tenants: tenants.map(<[String]>::to_vec), ..Scope::default() };
-    AuditSearch::start(AuditReplication::start(log.clone(), Arc::new(peers)).unwrap())
-        .unwrap()
+    AuditSearch(AuditReplication::start(log.clone(), Arc::new(peers)).unwrap())
         .search(request, &scope)
         .map(json_of)
 }

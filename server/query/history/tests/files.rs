@@ -145,7 +145,7 @@ fn a_legacy_segment_with_a_partial_page_is_neither_copied_nor_read() {
     let (folder, mut log) = (Folder::new("partial-page"), Log::new(PartitionId::FIRST));
     all_streams().iter().step_by(12).for_each(|name| log.append(name));
     let history = crate::streams::history(&folder.0);
-    log.feed(&mut repaired(&history.clone().with_cluster(Arc::new(AtLevel(Level::RELEASE_0_4))), 1));
+    log.feed(&mut repaired(&history.clone().with_cluster(Arc::new(AtLevel(Level::of_release("0.4.0")))), 1));
     let path = paths(&folder, "db").remove(0);
     truncate(&path, path.metadata().unwrap().len() - 1);
     assert!(history.export(PartitionId::FIRST).unwrap().unwrap().read("ended/000000.db").is_err());

@@ -49,7 +49,7 @@ impl Cluster for AtLevel {
 
 /// A history that has no recent instances, and legacy segments.
 pub fn rows_only(folder: &Folder) -> History {
-    history(&folder.0).with_cluster(Arc::new(AtLevel(Level::RELEASE_0_3)))
+    history(&folder.0).with_cluster(Arc::new(AtLevel(Level::of_release("0.3.0"))))
 }
 
 pub fn row_count(folder: &Folder, table: &str) -> i64 {

@@ -21,7 +21,7 @@ fn an_upgraded_archive_with_deletions_equals_the_rows_in_memory() {
     log.feed(
         &mut archived
             .clone()
-            .with_cluster(Arc::new(AtLevel(Level::RELEASE_0_4)))
+            .with_cluster(Arc::new(AtLevel(Level::of_release("0.4.0"))))
             .open(PartitionId::FIRST)
             .unwrap(),
     );

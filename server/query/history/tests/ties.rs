@@ -11,7 +11,7 @@ use crate::streams::{Folder, START_MS, json_of, respond, search, settings};
 
 fn filled(folder: &Folder, clock: &Clock, is_stored: bool) -> History {
     let level = if is_stored {
-        tidemill_core::level::Level::RELEASE_0_3
+        tidemill_core::level::Level::of_release("0.3.0")
     } else {
         tidemill_core::level::Level::LATEST
     };

@@ -14,7 +14,6 @@ use tidemill_backup::{BackupError, PartitionManifest, Progress, RestorePoint, So
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::{AgreedLevel, Capability};
 use tidemill_core::{ContextError, ErrorContext};
 use tidemill_directory::{AUDIT, HISTORY};
 use tidemill_history::audit::{self, AuditReplication};
@@ -32,7 +31,6 @@ type Prepared = (u64, BTreeMap<PartitionId, io::Result<Export>>);
 pub struct HistoryBackup {
     history: Option<History>,
     audit: Option<Arc<AuditReplication>>,
-    level: AgreedLevel,
     prepared: Arc<Mutex<Prepared>>,
 }
 
@@ -49,18 +47,13 @@ fn failed(error: io::Error) -> BackupError {
 
 impl HistoryBackup {
     /// A broker may have neither a history nor an audit log.
-    pub fn new(history: Option<History>, audit: Option<Arc<AuditReplication>>, level: AgreedLevel) -> Self {
-        Self { history, audit, level, prepared: Arc::default() }
-    }
-
-    /// Release 0.2 would delete the chunks of these files, because it does not know that they are used.
-    fn is_enabled(&self) -> bool {
-        self.level.has(Capability::HistoryBackups)
+    pub fn new(history: Option<History>, audit: Option<Arc<AuditReplication>>) -> Self {
+        Self { history, audit, prepared: Arc::default() }
     }
 
     /// Starts copies of these partitions, before the cut with this number.
     pub(super) fn prepare(&self, cut: u64, partitions: impl Iterator<Item = PartitionId>) {
-        let Some(history) = self.history.as_ref().filter(|_| self.is_enabled()) else { return };
+        let Some(history) = self.history.as_ref() else { return };
         let copying = history.copying();
         let export = |partition| match copying.contains(&partition) {
             true => Err(io::Error::other("it is being repaired or copied from another replica; try again")),
@@ -117,7 +110,7 @@ impl HistoryBackup {
                 added.or_else(|error| if export.has_expired(&name) { Ok(()) } else { Err(error) })?;
             }
         }
-        let has_audit = manifest.cut.partition == AUDIT_PARTITION && self.is_enabled();
+        let has_audit = manifest.cut.partition == AUDIT_PARTITION;
         if let Some(replication) = self.audit.as_ref().filter(|_| has_audit) {
             replication.catch_up();
             manifest.add_file(

@@ -26,7 +26,7 @@ impl Coordinator {
     /// Records that the store is in use. If that fails, the next check of the store repeats it.
     pub(super) fn note_store_used(&self) {
         let catalog = self.view.catalog();
-        let is_writable = catalog.has_metadata() && self.view.brokers_with_full_disk().is_empty();
+        let is_writable = catalog.is_confirmed() && self.view.brokers_with_full_disk().is_empty();
         if let Some(name) = self.store_entry().filter(|_| is_writable && !self.has_used_store())
             && let Err(error) = self.metadata.update(&name, |_| Ok(USED.to_owned()))
         {
@@ -54,7 +54,7 @@ impl Coordinator {
             return Ok(());
         };
         match self.metadata.update(&name, |current| Ok(current.get(&name).unwrap_or_default().to_owned())) {
-            Ok(()) | Err(MetadataError::UpgradeUnfinished) => Ok(()),
+            Ok(()) => Ok(()),
             Err(error) => Err(BackupError::local(error.to_string())),
         }
     }

@@ -17,7 +17,6 @@ use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{Files, RealFiles};
-use tidemill_core::level::Capability;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
 use tidemill_journal::JournalHandle;
@@ -195,8 +194,7 @@ impl Participant {
             let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
             drop(source);
             self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;
-            // Release 0.2 would delete their chunks, but no document is accepted until the upgrade is finished.
-            if manifest.holds_documents() && self.view.level().has(Capability::Documents) {
+            if manifest.holds_documents() {
                 let (store, now_ms) = ((&*store, earlier.as_ref()), self.clock.wall().ms());
                 back_up(&self.documents, &mut manifest, store, now_ms, &upload.progress)?;
             }

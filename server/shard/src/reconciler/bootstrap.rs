@@ -3,15 +3,12 @@
 //! A broker's replicas of a partition range are bootstrapped once, by one disk. For the initial range, that is the disk
 //! with which the cluster was bootstrapped. For a later range, it is the disk whose claim the metadata store has
 //! committed. No replica has to ask another one, so a majority of them can start the partition.
-//!
-//! Until a cluster uses the formats of release 0.4, replicas ask each other instead (`EmptyReplica::Asks`).
 
 use std::collections::BTreeSet;
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, Claim, storable};
-use tidemill_cluster::{ClusterView, Metadata, Problem, Release, Topic, joined};
+use tidemill_cluster::{ClusterView, Metadata, Problem, Topic, joined};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_partition::{ConsensusSettings, EmptyReplica};
 use tidemill_raft::NodeId;
 use tidemill_record::value::{RECOVERY_ENTRY, claims_entry};
@@ -24,6 +21,8 @@ use crate::ShardError;
 pub struct Bootstrap {
     /// The record in the directory.
     pub record: BootstrapRecord,
+    /// The directory has no record: it is from release 0.3 or earlier, and has not seen its cluster's catalog since.
+    pub is_unregistered: bool,
     /// The directory was created for a cluster that already existed.
     pub joined: bool,
     /// The directory was created by a restore.
@@ -48,14 +47,9 @@ impl Bootstrap {
             1 => is_initial,
             first => catalog.topics().iter().any(|it| it.first_partition == first && it.contains(partition)),
         };
-        let has_claims = match catalog.is_confirmed() {
-            true => catalog.has_metadata(),
-            false => view.level().has(Capability::MetadataStore),
-        };
         match self.record.claim {
             Some(claim) if claim.is_granted && is_claimed(claim) => EmptyReplica::Bootstraps,
-            _ if has_claims || (self.joined && is_initial) => EmptyReplica::Joins,
-            _ => EmptyReplica::QueriesPeers,
+            _ => EmptyReplica::Joins,
         }
     }
 
@@ -70,25 +64,7 @@ impl Bootstrap {
 
     /// Whether a replica may be opened.
     pub(super) fn may_open(&self, view: &ClusterView, partition: PartitionId) -> bool {
-        self.record.candidate.is_none()
-            && !self.is_lost(view, partition)
-            && (self.if_empty(view, partition) != EmptyReplica::QueriesPeers || self.may_ask(view, partition))
-    }
-
-    /// A sole initial member has no other replica to query. With an empty directory, it therefore waits until it has
-    /// stored the changes of the cluster, or until gossip shows a majority of the initial brokers and no change.
-    fn may_ask(&self, view: &ClusterView, partition: PartitionId) -> bool {
-        let (map, initial) = (view.map(), view.map().distribution());
-        let is_sole_initial_member =
-            !self.joined && initial.replication_factor() == 1 && partition.get() <= initial.partition_count();
-        if !self.existing.is_empty() || !is_sole_initial_member || map.placement_change() > 0 {
-            return true;
-        }
-        let peers = view.peers();
-        let known_count = 1 + peers.iter().filter(|it| it.broker.get() < initial.broker_count()).count();
-        2 * known_count > initial.broker_count() as usize
-            && view.catalog().change() == 0
-            && !peers.iter().any(|peer| Release::of(&peer.member).has_changes)
+        self.record.candidate.is_none() && !self.is_lost(view, partition)
     }
 
     /// The initial and current members of a replica. The caller sets the random seed and the timeouts.
@@ -118,7 +94,7 @@ impl Reconciler {
     ) -> Result<(), ShardError> {
         if record != self.bootstrap.record {
             environment.save_bootstrap(&record)?;
-            self.bootstrap.record = record;
+            (self.bootstrap.record, self.bootstrap.is_unregistered) = (record, false);
         }
         Ok(())
     }

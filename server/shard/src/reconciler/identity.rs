@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy, Decision};
-use tidemill_cluster::{ClusterView, Problem, Release, joined};
+use tidemill_cluster::{ClusterView, Problem, joined};
 use tidemill_core::ids::BrokerId;
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::level::Level;
 
-use super::registration::NOT_UPGRADED_TAG;
+use super::registration::UNREGISTERED_TAG;
 use super::{Bootstrap, Environment, Progress, Reconciler};
 use crate::ShardError;
 
@@ -99,7 +99,12 @@ impl Reconciler {
                 joined: false,
                 record: BootstrapRecord::of_initial_member(),
             },
-            Decision::Join(cluster_id) => self.membership_in(cluster_id),
+            Decision::Join(cluster_id) => Membership {
+                cluster_id,
+                level: Level::OLDEST,
+                joined: true,
+                record: BootstrapRecord::default(),
+            },
         };
         environment.save_membership(&membership)?;
         let Membership { cluster_id, level, joined, record } = membership;
@@ -121,17 +126,6 @@ impl Reconciler {
         Ok(Progress::Advanced)
     }
 
-    /// Brokers of earlier releases may still be bootstrapping a cluster with the default ID, and may need this one.
-    fn membership_in(&self, cluster_id: u64) -> Membership {
-        let is_default = cluster_id == self.bootstrap.default_id;
-        let peers = if is_default { self.view.peers() } else { Vec::new() };
-        let level =
-            peers.iter().map(|peer| Release::of(&peer.member).agreed).max().unwrap_or(Level::RELEASE_0_1);
-        let is_alone = self.view.map().distribution().broker_count() == 1;
-        let joined = self.bootstrap.joined || !is_default || is_alone || level.has(Capability::MetadataStore);
-        Membership { cluster_id, level, joined, record: BootstrapRecord::default() }
-    }
-
     /// Reports the brokers of other clusters, and stops this broker if it should never have bootstrapped its own.
     pub(super) fn watch_foreign_brokers(
         &mut self,
@@ -141,7 +135,7 @@ impl Reconciler {
         // Candidates connect with the default ID.
         let is_foreign = |id: u64| id != view.cluster_id() && id != self.bootstrap.default_id;
         let seen = view.discovery().take_seen().into_iter().filter(|(_, id)| is_foreign(*id));
-        let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.bootstrap.default_id } else { id };
+        let id_of = |id: u64| if id == UNREGISTERED_TAG { self.bootstrap.default_id } else { id };
         self.foreign.extend(seen.map(|(broker, id)| (broker, (id_of(id), now_ns))));
         self.foreign.retain(|_, (_, seen_ns)| now_ns - *seen_ns < FOREIGN_NS_MAX);
         // A broker with different initial settings is indistinguishable from one with a different tag.

@@ -92,7 +92,7 @@ impl Reconciler {
             )
         });
         self.view.problems().set(Problem::DataLoss, message);
-        match own.first().filter(|_| self.view.catalog().has_metadata()) {
+        match own.first().filter(|_| self.view.catalog().is_confirmed()) {
             Some((name, text)) => {
                 self.put_metadata(metadata.put_command(name, text), environment).map(|()| false)
             }

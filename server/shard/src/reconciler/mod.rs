@@ -140,9 +140,9 @@ pub fn engine_config(view: &ClusterView, partition: PartitionId) -> EngineConfig
     let range = view.initial_range(partition);
     // The catalog can arrive before gossip reports the new leader of partition 1.
     let has_recovery = view.catalog().metadata().get(tidemill_record::value::RECOVERY_ENTRY).is_some();
-    let (level, is_restored) = (view.level().clone(), has_recovery || is_recovered(view) == Some(true));
+    let is_restored = has_recovery || is_recovered(view) == Some(true);
     let defaults = EngineConfig::in_topic(partition, range.first(), range.partition_count);
-    EngineConfig { level, is_restored, ..defaults }
+    EngineConfig { is_restored, ..defaults }
 }
 
 /// Whether partition 1 was ever restored or forced; `None` while it has had no known leader.
@@ -259,7 +259,7 @@ impl Reconciler {
             if self.is_confirmed {
                 self.view.topic_directory().set_complete(true);
             }
-            let lacks_ends = self.view.catalog().has_metadata()
+            let lacks_ends = self.view.catalog().is_confirmed()
                 && self.mask_ends.poll(&self.view, metadata.revision(), environment)?;
             if self.mask_ends.is_querying() {
                 return Ok(Progress::Waiting);

@@ -1,16 +1,15 @@
 //! Writes this broker's facts to the metadata store, and copies those that it needs at its next start from there.
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, storable};
-use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem, Release};
+use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem};
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::Capability;
 
 use super::{Environment, Reconciler};
 use crate::{ShardError, ShardOrder};
 
-/// The [tag](tidemill_net::discovery) of a directory that has the ID of its cluster's name and the formats of release
-/// 0.3 or earlier. A cluster gets its random ID only when none of its members is in that state.
-pub(super) const NOT_UPGRADED_TAG: u64 = 1;
+/// The [tag](tidemill_net::discovery) of a directory that has the ID of its cluster's name, while it
+/// [is unregistered](super::Bootstrap::is_unregistered). A cluster gets its random ID only when no member is in that state.
+pub(super) const UNREGISTERED_TAG: u64 = 1;
 
 impl Reconciler {
     /// Sends a METADATA PUT command, unless one was sent a moment ago.
@@ -43,9 +42,12 @@ impl Reconciler {
     pub(super) fn publish_lineage(&self) {
         let (view, lineage) = (&self.view, self.stored_lineage());
         if view.member_of() == Some(self.bootstrap.default_id) {
-            let is_upgraded = view.level().has(Capability::MetadataStore);
             let id = lineage.as_ref().map(|it| it.id).filter(|id| *id != self.bootstrap.default_id);
-            view.discovery().set_tag(id.unwrap_or(if is_upgraded { 0 } else { NOT_UPGRADED_TAG }));
+            view.discovery().set_tag(id.unwrap_or(if self.bootstrap.is_unregistered {
+                UNREGISTERED_TAG
+            } else {
+                0
+            }));
         }
         lineage.into_iter().for_each(|it| view.set_lineage(it));
     }
@@ -55,12 +57,10 @@ impl Reconciler {
         let (bootstrap, settings) = (&self.bootstrap, self.view.settings());
         let record = &bootstrap.record;
         let is_standalone = !bootstrap.has_peers && (!bootstrap.restored || record.settings.is_some());
-        let has_no_store =
-            !self.view.level().has(Capability::MetadataStore) && !bootstrap.existing.is_empty();
         self.view.topic_directory().set_host_limits(record.has_host_limits);
         settings.set_overrides(record.overrides.clone());
         let stored = record.settings.clone().unwrap_or_default();
-        settings.restore(&stored, bootstrap.has_peers, is_standalone || has_no_store);
+        settings.restore(&stored, bootstrap.has_peers, is_standalone);
         let own = settings.own();
         for (name, value) in settings.effective().iter().filter(|(name, value)| own.get(*name) != Some(value))
         {
@@ -72,12 +72,7 @@ impl Reconciler {
     /// unavailable, only a broker with a copy of them continues.
     fn inherit_settings(&mut self, environment: &impl Environment) {
         let (view, record) = (self.view.clone(), &self.bootstrap.record);
-        let has_store = view.catalog().has_metadata();
-        let is_complete = match has_store {
-            true => view.count_votes(),
-            // A new cluster gets its store a moment after its first leader.
-            false => !record.is_initial && self.is_confirmed,
-        };
+        let is_complete = view.catalog().is_confirmed() && view.count_votes();
         let has_copy = record.settings.is_some() || self.is_confirmed;
         if view.settings().history().is_pending
             && (is_complete || has_copy && self.elapsed_ns(environment) >= CANDIDATE_GRACE_NS)
@@ -92,7 +87,7 @@ impl Reconciler {
         metadata: &Metadata,
         environment: &mut impl Environment,
     ) -> Result<(), ShardError> {
-        let has_store = self.view.catalog().has_metadata();
+        let has_store = self.view.catalog().is_confirmed();
         self.inherit_settings(environment);
         if !has_store {
             return Ok(());
@@ -125,13 +120,13 @@ impl Reconciler {
         metadata: &Metadata,
         environment: &mut impl Environment,
     ) -> Result<bool, ShardError> {
-        if !self.view.catalog().has_metadata() {
+        if !self.view.catalog().is_confirmed() {
             return Ok(true);
         }
         let lineage = match self.committed_lineage(metadata) {
             Some(_) => None,
             None if self.needs_random_id() => {
-                let id = storable(environment.random()).max(NOT_UPGRADED_TAG + 1);
+                let id = storable(environment.random()).max(UNREGISTERED_TAG + 1);
                 Some(Lineage { id, ..Lineage::of_log(self.view.cluster_id(), false) })
             }
             None => self.stored_lineage(),
@@ -151,20 +146,13 @@ impl Reconciler {
         }
     }
 
-    /// Whether the cluster has only the ID of its name, and all members have stored the formats of release 0.4.
+    /// Whether the cluster has only the ID of its name, and all members have registered.
     fn needs_random_id(&self) -> bool {
         let view = &self.view;
-        if view.cluster_id() != self.bootstrap.default_id || self.bootstrap.record.lineage.is_some() {
-            return false;
-        }
-        let peers = view.peers();
-        let is_upgraded = |broker: BrokerId| {
-            let peer = peers.iter().find(|peer| peer.broker == broker);
-            let level = peer.map(|peer| Release::of(&peer.member).agreed);
-            level
-                .or((broker == view.broker_id()).then(|| view.level().get()))
-                .is_some_and(|it| it.has(Capability::MetadataStore))
-        };
-        self.placement.brokers_in_use(view.map().factors()).into_iter().all(is_upgraded)
+        let is_registered =
+            |broker: BrokerId| broker == view.broker_id() || view.settings_of(broker).is_some();
+        view.cluster_id() == self.bootstrap.default_id
+            && self.bootstrap.record.lineage.is_none()
+            && self.placement.brokers_in_use(view.map().factors()).into_iter().all(is_registered)
     }
 }

@@ -229,7 +229,7 @@ impl Operator<'_> {
             if is_reported { "a report of the settings" } else { "equal settings" },
             |Self { world, .. }| {
                 let is_running = |host: usize| {
-                    world.hosts[host].process.as_ref().is_some_and(|it| it.view.catalog().has_metadata())
+                    world.hosts[host].process.as_ref().is_some_and(|it| it.view.catalog().is_confirmed())
                 };
                 hosts
                     .iter()

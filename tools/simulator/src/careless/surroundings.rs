@@ -287,7 +287,7 @@ fn return_after_forced_recovery(operator: &mut Operator<'_>, survivor: usize) ->
             |id| generation(survivor, id).is_some() && generation(returning, id) == generation(survivor, id);
         let process = world.hosts[returning].process.as_ref().filter(|it| it.is_whole());
         process.is_some_and(|it| {
-            it.view.catalog().has_metadata() && it.view.catalog().metadata().get("discarded").is_none()
+            it.view.catalog().is_confirmed() && it.view.catalog().metadata().get("discarded").is_none()
         }) && process.is_some_and(|it| it.view.catalog().replacement().is_none())
             && !has_lost_topic(world)
             && world.oracle.catalog.partitions().into_iter().all(has_rejoined)
@@ -307,7 +307,7 @@ fn put(world: &mut World, host: usize, name: &str, content: &str) -> bool {
     let now_ns = world.now_ns;
     let Some(process) = world.hosts[host].process.as_mut() else { return false };
     let metadata = process.view.catalog().metadata();
-    let is_done = process.view.catalog().has_metadata() && metadata.get(name).unwrap_or_default() == content;
+    let is_done = process.view.catalog().is_confirmed() && metadata.get(name).unwrap_or_default() == content;
     if !is_done && (now_ns / TICK_NS).is_multiple_of(4) {
         let run = &mut process.shards[process.view.map().shard_of(PartitionId::FIRST)];
         run.next_ns = run.next_ns.min(now_ns + MS_NS);

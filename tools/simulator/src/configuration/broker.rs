@@ -10,7 +10,6 @@ use serde_json::json;
 use tidemill_cluster::{ClusterView, MetadataError, MetadataUpdate, UpdateStep};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Files;
-use tidemill_core::level::Capability;
 use tidemill_exporters::{Author, SINKS_ENTRY, SharedState, SinkChange, SinkCommand};
 use tidemill_identity::access::Entry;
 use tidemill_identity::replication::{SimulatedReplication, StoreError};
@@ -92,9 +91,7 @@ impl Broker {
     pub fn state(&self, Key { kind, name }: Key) -> Option<State> {
         let item = |id: Option<u64>, is_paused| id.map(|id| Item { id, is_paused });
         match kind {
-            // A new disk starts with the oldest formats, and cannot lead a partition yet.
-            Kind::Sink if !self.view.level().has(Capability::MetadataStore) => None,
-            Kind::Sink => self.sinks.is_current(&self.view).then(|| {
+            Kind::Sink => self.sinks.is_current().then(|| {
                 let entry = self.sinks.entry(name)?;
                 item(entry.definition?["id"].as_u64(), entry.paused_until_ms > 0)
             }),

@@ -81,14 +81,13 @@ mod user_task;
 mod variable;
 mod variable_item;
 
-use tidemill_base::level::{Capability, Level};
 use tidemill_record::value::Value;
 use tidemill_record::{
     AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,
     BatchOperationExecutionIntent, BatchOperationLifecycleIntent, ClockIntent, ClusterIntent,
     CommandDistributionIntent as Distribution, CompensationSubscriptionIntent, DecisionEvaluationIntent,
     DecisionIntent, DecisionRequirementsIntent, DeploymentIntent, ErrorIntent, FormIntent,
-    HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent, JobIntent, MessageCorrelationIntent,
+    HistoryDeletionIntent, IncidentIntent, JobBatchIntent, JobIntent, MessageCorrelationIntent,
     MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent, MetadataIntent,
     ProcessEventIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
     ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessInstanceResultIntent,
@@ -370,53 +369,6 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::VariableDocument, 1) if intent == VariableDocumentIntent::Updated.into() => Some(none),
         _ => None,
     }
-}
-
-/// The level whose releases can apply an event. Earlier ones stop at it.
-pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) -> Level {
-    let is_newer = match (value_type, record_version) {
-        (ValueType::Job, _)
-            if intent == JobIntent::Updated.into() || intent == JobIntent::PriorityUpdated.into() =>
-        {
-            return Capability::JobUpdates.level();
-        }
-        (ValueType::MultiInstance, _) if intent == MultiInstanceIntent::ConditionFulfilled.into() => {
-            return Capability::FulfilledConditions.level();
-        }
-        (ValueType::Form, 2) if intent == FormIntent::Deleted.into() => {
-            return Capability::DrainingForms.level();
-        }
-        (ValueType::Incident, 2) => return Capability::ListenerRetries.level(),
-        (ValueType::ProcessEvent, 2) => return Capability::MigratedEvents.level(),
-        (ValueType::ProcessInstance, 2) if intent == Element::ElementMigrated.into() => {
-            return Capability::MigratedEvents.level();
-        }
-        (ValueType::ConditionalSubscription, _)
-            if intent == ConditionalSubscriptionIntent::Evaluated.into() =>
-        {
-            return Capability::ConditionResults.level();
-        }
-        (ValueType::Topic, _) if intent != TopicIntent::Created.into() => {
-            return Capability::TopicChanges.level();
-        }
-        (ValueType::ProcessInstanceCreation, 3) => return Capability::RuntimeInstructions.level(),
-        (ValueType::ProcessInstance, _) if intent.0 >= Element::Suspend as u8 => {
-            return Capability::Suspension.level();
-        }
-        (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),
-        (ValueType::UserTask | ValueType::VariableDocument, 2) => return Capability::ExtendedModels.level(),
-        (ValueType::CompensationSubscription, _) => intent == CompensationSubscriptionIntent::Migrated.into(),
-        (
-            ValueType::Message
-            | ValueType::MessageSubscription
-            | ValueType::ProcessMessageSubscription
-            | ValueType::ProcessInstanceCreation
-            | ValueType::Signal,
-            version,
-        ) => version > 1,
-        (value_type, _) => return value_type.level(),
-    };
-    if is_newer { Capability::SecondVersions.level() } else { Level::RELEASE_0_1 }
 }
 
 fn job_applier(intent: JobIntent) -> Option<fn(&mut ApplierContext<'_, '_>)> {

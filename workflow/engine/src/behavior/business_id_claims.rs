@@ -15,7 +15,6 @@
 //! used for one claim only, and RELEASE is sent only when the instance can no longer start or run. A late CLAIM leads to
 //! a START that is answered with another RELEASE.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{BusinessIdValue, MessageValue, Value};
 use tidemill_record::{BusinessIdIntent as Intent, Document, RejectionType, ValueType, partition_of_key};
 
@@ -32,13 +31,9 @@ pub fn is_required(context: &Context<'_, '_, '_>, message: &MessageValue<'_>) ->
     context.config.has_unique_business_ids && !message.business_id.is_empty()
 }
 
-/// Rejects a message with a business id that not all replicas can read, or that could exceed the limit of claims.
+/// Rejects a message with a business id that could exceed the limit of claims.
 pub fn admit(context: &mut Context<'_, '_, '_>, business_id: &str, body: &[u8]) -> Outcome {
-    if business_id.is_empty() {
-        return Ok(());
-    }
-    context.require(Capability::BusinessIds);
-    if context.state.pending_starts.len() < PENDING_STARTS_MAX {
+    if business_id.is_empty() || context.state.pending_starts.len() < PENDING_STARTS_MAX {
         return Ok(());
     }
     let reason = format!(

@@ -1,6 +1,5 @@
 //! Business ids of process instances: assignment, inheritance and uniqueness.
 
-use tidemill_base::level::Capability;
 use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::BusinessIdValue;
 use tidemill_record::{BusinessIdIntent, RejectionType, ValueType};
@@ -29,9 +28,9 @@ pub fn assignment<'a>(
     }
 }
 
-/// Writes ASSIGNED for an instance that is about to start, if it has an id and all replicas can read the event.
+/// Writes ASSIGNED for an instance that is about to start, if it has an id.
 pub fn assign_at_start(context: &mut Context<'_, '_, '_>, value: &BusinessIdValue<'_>) {
-    if !value.business_id.is_empty() && context.level.has(Capability::BusinessIds) {
+    if !value.business_id.is_empty() {
         write_assigned(context, value);
     }
 }
@@ -87,10 +86,8 @@ pub fn assign_late(
 /// The expression does not return a valid id.
 pub fn of_called(context: &mut Context<'_, '_, '_>, caller: &Instance<'_>) -> Result<String, Failure> {
     match &caller.definition.program(caller.element.index).called_business_id {
-        Some(property) if context.level.has(Capability::BusinessIds) => {
-            expression::business_id(context, property, caller.key)
-        }
-        _ => Ok(context.state.labels_of(caller.process_instance_key).business_id.to_owned()),
+        Some(property) => expression::business_id(context, property, caller.key),
+        None => Ok(context.state.labels_of(caller.process_instance_key).business_id.to_owned()),
     }
 }
 
@@ -104,7 +101,6 @@ pub fn check_unique(
     if !context.config.has_unique_business_ids || business_id.is_empty() {
         return Ok(());
     }
-    context.require(Capability::BusinessIds);
     let expected = format!(
         "Expected to create instance of process '{bpmn_process_id}' with business id '{business_id}'"
     );

@@ -3,7 +3,6 @@
 //! The subscription of a completed scope is the parent of those of its activities. A walk visits parents first. Its stack is the
 //! cursor of the PROCESS_INSTANCE_BATCH command that continues it.
 
-use tidemill_base::level::Capability;
 use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::value::ProcessInstanceBatchValue;
 use tidemill_record::{
@@ -107,9 +106,7 @@ impl Walk {
             };
             match found {
                 None => _ = self.stack.pop(),
-                Some(_)
-                    if context.log.overflowed() || is_full && context.level.has(Capability::BoundedWalks) =>
-                {
+                Some(_) if context.log.overflowed() || is_full => {
                     break;
                 }
                 Some((key, _)) => {

@@ -1,7 +1,6 @@
 //! Compensation: a throw event triggers the compensation handlers of completed activities. An activity has a
 //! subscription for each of its handlers. A sub-process without a handler has one for the activities in it.
 
-use tidemill_base::level::Capability;
 use tidemill_model::{Element, ElementType, EventType};
 use tidemill_record::value::CompensationSubscriptionValue;
 use tidemill_record::{CompensationSubscriptionIntent as Intent, Document, List, ValueType};
@@ -46,19 +45,12 @@ pub fn subscribe(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 }
 
 fn create(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, handler_id: &str) {
-    // Indexed subscriptions must follow all others, even if a new leader does not know yet that the upgrade is finished.
-    let is_indexed =
-        context.level.has(Capability::BoundedWalks) || !context.state.compensation_relations.is_empty();
     let mut locals = context.buffers.take();
     let element_type = instance.element.element_type;
-    if is_indexed
-        && matches!(
-            element_type,
-            ElementType::SubProcess
-                | ElementType::EventSubProcess
-                | ElementType::AdHocSubProcessInnerInstance
-        )
-        && contains_subscriptions(context, instance)
+    if matches!(
+        element_type,
+        ElementType::SubProcess | ElementType::EventSubProcess | ElementType::AdHocSubProcessInnerInstance
+    ) && contains_subscriptions(context, instance)
     {
         context.state.collect_variables(
             instance.key,
@@ -75,7 +67,7 @@ fn create(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, handler_id
         compensable_activity_instance_key: instance.key,
         compensable_activity_scope_key: instance.flow_scope_key,
         compensation_handler_id: handler_id,
-        is_indexed,
+        is_indexed: true,
         scope_variables: if Document(&locals).is_empty() { &[] } else { &locals },
         ..CompensationSubscriptionValue::default()
     };

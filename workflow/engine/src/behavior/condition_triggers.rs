@@ -8,7 +8,6 @@
 //! loop. A TRIGGER command continues an evaluation that does not fit into one command. In a suspended process instance,
 //! conditions are evaluated as usual, and a deferred TRIGGER command stands for each true result.
 
-use tidemill_base::level::Capability;
 use tidemill_model::{Element, ElementType, PropertyText};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::{ConditionCause, ConditionalSubscriptionValue, IncidentValue, Value};
@@ -105,9 +104,6 @@ pub fn evaluate_affected(context: &mut Context<'_, '_, '_>) {
 /// Evaluates a limited number of subscriptions, and writes a TRIGGER command for the rest.
 pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_>) {
     let mut count = 0;
-    // Earlier releases can only defer the whole evaluation.
-    let is_deferred = !context.level.has(Capability::ConditionResults)
-        && context.state.is_suspended(evaluation.process_instance_key);
     while let Some(id) = evaluation.next(context.state) {
         let bytes = context.state.conditional_subscriptions.get(&id).expect("an indexed subscription exists");
         let bytes = context.buffers.copy(bytes);
@@ -115,8 +111,7 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_
         let has_full_budget = count == 0 && evaluation.end_key.is_some();
         let is_full = count == context.config.work.conditions_per_command
             || context.log.end() >= context.config.work.batch_bytes;
-        let is_done = !is_deferred
-            && (has_full_budget || !is_full)
+        let is_done = (has_full_budget || !is_full)
             && evaluation
                 .affected_scope(context.state, id.1, &value)
                 .is_none_or(|scope_key| evaluate_one(context, id.1, &value, scope_key, has_full_budget));
@@ -228,7 +223,7 @@ fn evaluate_one(
         }
         let has_changed = value.has_failed != result.is_err();
         let value = &ConditionalSubscriptionValue { has_failed: result.is_err(), ..*value };
-        if has_changed && context.level.has(Capability::ConditionResults) {
+        if has_changed {
             context.event(key, ValueType::ConditionalSubscription, Intent::Evaluated, value);
         }
         match result {

@@ -4,7 +4,6 @@
 //! The root process instance also keeps a copy until an event has received it, for subscriptions that open after a job or in a
 //! later called instance. See [`super::lag`]. The end key of a broadcast identifies it, and is the rank of its deferrals.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{DeferralValue, SignalValue, Value};
 use tidemill_record::{DeferralIntent, ValueType};
 
@@ -33,7 +32,7 @@ pub fn defer(
     // If no event can repeat, only the first broadcast for a subscription has an effect.
     let (may_repeat, rank) = (lag::may_repeat_events(context, process_instance_key), signal.end_key);
     let id = if may_repeat { rank } else { subscription_key };
-    if !context.level.has(Capability::SharedDeferrals) || is_deferred(context, process_instance_key, id) {
+    if is_deferred(context, process_instance_key, id) {
         return;
     }
     // An instance does not catch its own signal at the events that it reaches after the throw event.

@@ -1,6 +1,5 @@
 //! Deletion of processes, decisions, forms and other resources.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{
     DecisionRequirementsValue, DecisionValue, FormValue, HistoryDeletionValue, ProcessValue, ResourceValue,
 };
@@ -124,7 +123,7 @@ pub fn decisions(context: &mut Context<'_, '_, '_>, requirements_key: i64) {
 pub fn form(context: &mut Context<'_, '_, '_>, form_key: i64) {
     let key = context.next_key();
     let value: FormValue<'_> = context.state.form(form_key).expect("a form is deleted once");
-    let drains = context.level.has(Capability::DrainingForms) && !context.state.user_tasks.is_empty();
+    let drains = !context.state.user_tasks.is_empty();
     let written = context.log.versioned_event(
         1 + u16::from(drains),
         key,

@@ -3,7 +3,6 @@
 //!
 //! The trigger belongs to the scope until the start event is activated.
 
-use tidemill_base::level::Capability;
 use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::value::ProcessEventValue;
 use tidemill_record::{ProcessEventIntent, ValueType};
@@ -36,9 +35,6 @@ fn activate(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, event_sub_p
 
 /// Migrates the triggers of the event sub-processes in a scope that have not reached their start events yet.
 pub fn migrate_triggers(context: &mut Context<'_, '_, '_>, plan: &Plan<'_>, scope: &Instance<'_>) {
-    if !context.level.has(Capability::MigratedEvents) {
-        return;
-    }
     let starting = context.state.triggers_of(scope.key).filter(|trigger| trigger.row.starts);
     for key in starting.map(|trigger| trigger.key).collect::<Vec<i64>>() {
         let row: TriggerRow<'_> = context.state.triggers.row(&(scope.key, key)).expect("listed just before");

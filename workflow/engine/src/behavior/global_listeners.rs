@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 
-use tidemill_base::level::{Capability, Level};
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{JobListenerEventType, List, ListBuffer};
 
@@ -11,11 +10,8 @@ use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::state::State;
 
-/// The listeners of the configuration file. They apply only once all replicas can read the events that they cause.
-pub fn configured(config: &EngineConfig, level: Level) -> List<'_, GlobalListenerValue<'_>> {
-    if !level.has(Capability::GlobalListeners) {
-        return List::EMPTY;
-    }
+/// The listeners of the configuration file.
+pub fn configured(config: &EngineConfig) -> List<'_, GlobalListenerValue<'_>> {
     GlobalListenerBatchValue::take(&config.global_listeners).expect("the broker encoded them").listeners
 }
 
@@ -34,7 +30,7 @@ pub fn for_event(context: &Context<'_, '_, '_>, event: JobListenerEventType) -> 
     if context.config.global_listeners.is_empty() && context.state.global_listeners.is_empty() {
         return list;
     }
-    let configured = configured(context.config, context.level);
+    let configured = configured(context.config);
     let all = configured.iter().chain(from_api(context.state, configured));
     let mut selected: Vec<_> = all.filter(|listener| listener.listens_to(event)).collect();
     selected.sort_unstable_by_key(|listener| {

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use tidemill_base::level::Capability;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{IncidentIntent, List, ListBuffer, ValueType};
@@ -159,10 +158,8 @@ pub fn resolved(context: &mut Context<'_, '_, '_>, key: i64, keeps_listeners: bo
     context.backlog.resume(incident.element_instance_key);
     let has_called =
         incident.job_key < 0 && context.state.listener_indexes.contains(&incident.element_instance_key);
-    let (version, intent) = (
-        if keeps_listeners && has_called && context.level.has(Capability::ListenerRetries) { 2 } else { 1 },
-        IncidentIntent::Resolved.into(),
-    );
+    let (version, intent) =
+        (if keeps_listeners && has_called { 2 } else { 1 }, IncidentIntent::Resolved.into());
     let written = context.log.versioned_event(version, key, ValueType::Incident, intent, &incident);
     context.apply(written);
     written

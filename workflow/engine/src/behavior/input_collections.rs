@@ -3,7 +3,6 @@
 //!
 //! A body that an earlier release has activated gets its collection when it next needs it.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{DeferralValue, MultiInstanceValue};
 use tidemill_record::{ErrorType, Input, MultiInstanceIntent, ValueType};
 
@@ -34,9 +33,7 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, body: &Instance<'_>) -> Resul
 
 /// Keeps a collection until its body ends.
 pub fn store(context: &mut Context<'_, '_, '_>, body: &Instance<'_>, collection: InputCollection) {
-    if context.level.has(Capability::StoredCollections)
-        && collection.byte_count() <= COLLECTION_BYTES_STORED_MAX
-    {
+    if collection.byte_count() <= COLLECTION_BYTES_STORED_MAX {
         let value = MultiInstanceValue {
             process_instance_key: body.process_instance_key,
             bpmn_process_id: &body.definition.process.id,

@@ -1,6 +1,5 @@
 //! Creation and cancellation of the jobs of element instances.
 
-use tidemill_base::level::Capability;
 use tidemill_model::input_branches;
 use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::JobValue;
@@ -53,8 +52,6 @@ fn evaluate_options(
     scope_key: i64,
 ) -> Result<(i32, Option<String>), Failure> {
     let priority = match &options.priority {
-        // Earlier releases deployed such processes, and ignore the priority.
-        _ if !context.level.has(Capability::JobUpdates) => 0,
         Some(priority) => expression::job_priority(context, priority, scope_key)?,
         None => options.static_priority,
     };
@@ -110,8 +107,7 @@ pub fn create(
         let current = headers.as_deref().map_or(job.custom_headers, Document);
         headers = Some(with_header(current, input_branches::HEADER, &branches));
     }
-    // The connectors of release 0.3 would ignore the nonce, so the job's idempotency key would depend on who runs it.
-    if job_type == input_branches::REST_JOB_TYPE && context.level.has(Capability::IdempotencyKeys) {
+    if job_type == input_branches::REST_JOB_TYPE {
         let (current, nonce) =
             (headers.as_deref().map_or(job.custom_headers, Document), context.config.nonce);
         headers = Some(with_header(current, input_branches::NONCE_HEADER, &format!("{nonce:016x}")));
@@ -132,7 +128,7 @@ pub fn create(
     keys::prepare(context, &mut value);
     let key = context.next_key();
     let written = context.log.event(key, ValueType::Job, JobIntent::Created, &value);
-    if context.can_apply(ValueType::Job, JobIntent::Created, 1) {
+    if context.can_apply() {
         applier::add_job(context.state, key, &value, context.log.value(written));
     }
     push::publish(context, key, &value);

@@ -1,7 +1,6 @@
 //! Leases of jobs. Each activation with a lease replaces the job's token, so that a worker whose activation has been
 //! superseded can no longer report on the job.
 
-use tidemill_base::level::{Capability, Level};
 use tidemill_record::value::JobValue;
 
 use crate::table::text_hash_wide;
@@ -13,6 +12,6 @@ pub fn next_token(job_key: i64, job: &JobValue<'_>, now_ms: i64) -> String {
 }
 
 /// The deadline and the [`JobValue::granted_timeout`] of a job that a worker holds from now on.
-pub fn deadline(level: Level, now_ms: i64, timeout_ms: i64) -> (i64, i64) {
-    (now_ms.saturating_add(timeout_ms), if level.has(Capability::ClockRepair) { timeout_ms } else { 0 })
+pub fn deadline(now_ms: i64, timeout_ms: i64) -> (i64, i64) {
+    (now_ms.saturating_add(timeout_ms), timeout_ms)
 }

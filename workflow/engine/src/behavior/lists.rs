@@ -5,7 +5,6 @@
 
 use std::borrow::Cow;
 
-use tidemill_base::level::Capability;
 use tidemill_record::message_pack::{Reader, Token, put_array_header};
 use tidemill_record::value::VariableItemValue;
 use tidemill_record::{PackedValue, ValueType, VariableItemIntent};
@@ -38,8 +37,7 @@ pub fn set_item(
     if at >= context.state.list_size(scope_key, &row).ok_or(NoSuchItem)?.length {
         return Err(NoSuchItem);
     }
-    let is_short = row.value.0.len() <= context.config.work.whole_list_bytes
-        || !context.level.has(Capability::ListItems);
+    let is_short = row.value.0.len() <= context.config.work.whole_list_bytes;
     if is_short && !context.state.has_changed_items(scope_key, name) {
         let mut list = context.buffers.take();
         let row = context.state.local_variable(scope_key, name).expect("it was read before");
@@ -63,11 +61,7 @@ pub fn append_item(
     name: &str,
     item: &[u8],
 ) {
-    if let Some(row) = context
-        .state
-        .local_variable(scope_key, name)
-        .filter(|_| context.level.has(Capability::StoredCollections))
-    {
+    if let Some(row) = context.state.local_variable(scope_key, name) {
         let size = context.state.list_size(scope_key, &row).expect("the caller checked the type");
         if size.bytes > context.config.work.whole_list_bytes {
             return write_item(context, owner, (scope_key, name, row.key), size.length, item);

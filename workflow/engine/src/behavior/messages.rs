@@ -1,6 +1,5 @@
 //! Correlation of messages to subscriptions, on the partition of the message.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{
     MessageSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,
 };
@@ -125,16 +124,11 @@ pub fn correlating(
         || message.kept_at >= 0
         || context.state.is_suspended(instance)
         || context.state.is_catching_up(instance);
-    let is_timed = (subscription.is_ordered || needs_time && context.level.has(Capability::SharedDeferrals))
-        && message.time_to_live >= 0;
+    let is_timed = (subscription.is_ordered || needs_time) && message.time_to_live >= 0;
     let value = MessageSubscriptionValue {
         message_key,
         published_at: if is_timed { published_at(&message) } else { -1 },
-        time_to_live: if is_timed && context.level.has(Capability::SharedDeferrals) {
-            message.time_to_live
-        } else {
-            -1
-        },
+        time_to_live: if is_timed { message.time_to_live } else { -1 },
         keeps_messages: message.kept_at >= 0 && subscription.root_key >= 0,
         variables: message.variables,
         message_business_id: message.business_id,
@@ -151,9 +145,7 @@ pub fn correlating(
 /// never refused.
 pub fn expire(context: &mut Context<'_, '_, '_>, key: i64, shown: &MessageValue<'_>) -> bool {
     let message = context.state.message(key).expect("the caller checked that the message exists");
-    if !context.level.has(Capability::BusyMessages)
-        || message.kept_at < 0 && context.state.busy_processes(key, &message).is_empty()
-    {
+    if message.kept_at < 0 && context.state.busy_processes(key, &message).is_empty() {
         context.event(key, ValueType::Message, MessageIntent::Expired, shown);
         return true;
     }
@@ -266,8 +258,7 @@ pub fn send_correlate(context: &mut Context<'_, '_, '_>, subscription: &MessageS
             element_id.extend_from_slice(row.decoded().element_id.as_bytes());
         }
     }
-    let is_ordered = context.level.has(Capability::OrderedMessages)
-        && !partitions::is_local_subscription(context, partition);
+    let is_ordered = !partitions::is_local_subscription(context, partition);
     let progress = is_ordered.then(|| (context.keys.last(), context.log.next_position));
     let value = ProcessMessageSubscriptionValue {
         element_id: std::str::from_utf8(&element_id).expect("copied from a text"),

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
@@ -120,8 +119,6 @@ fn migrate_element(
     let row = context.state.element(instance.key).expect("the caller checked that the instance exists");
     let is_interrupted = row.interrupted_by >= 0;
     let to = if is_interrupted {
-        // Release 0.1 does not migrate what has interrupted the scope.
-        context.require(Capability::InterruptedMigration);
         Vec::new()
     } else {
         waiting_tokens::map_to_target(plan, instance.element, &waiting)?

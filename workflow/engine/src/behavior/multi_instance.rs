@@ -1,6 +1,5 @@
 //! Multi-instance activities: one instance for each item of the input collection, parallel or sequential.
 
-use tidemill_base::level::Capability;
 use tidemill_model::graph::MultiInstance;
 use tidemill_record::message_pack::{self, NIL};
 use tidemill_record::value::MultiInstanceValue;
@@ -137,7 +136,7 @@ pub fn instance_completing(
             ("numberOfTerminatedInstances", counts.terminated),
         ];
         if expression::multi_instance::condition(context, condition, instance.key, &numbers)? {
-            if !model.sequential && done < total && context.level.has(Capability::FulfilledConditions) {
+            if !model.sequential && done < total {
                 let (process_instance_key, bpmn_process_id) =
                     (body.process_instance_key, &*body.definition.process.id);
                 let value =

@@ -89,7 +89,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     task_listener_jobs::add_request_variables(context.state, job, names, &mut variables);
     let LabelsRow { tags, business_id, traceparent, .. } =
         context.state.labels_of_job(job.process_instance_key, job_key);
-    let (deadline, granted_timeout) = leases::deadline(context.level, context.log.timestamp, stream.timeout);
+    let (deadline, granted_timeout) = leases::deadline(context.log.timestamp, stream.timeout);
     // Only the client gets the variables; the record does not contain them, as in Zeebe.
     let (worker, without_variables) = (&*stream.worker, Document::EMPTY);
     let token = stream.with_lease.then(|| leases::next_token(job_key, job, context.log.timestamp));
@@ -132,7 +132,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     let frame = PushFrame { stream_id, job_key, job_kind: job.job_kind, job: &pushed };
     context.effects.frame(FrameKind::Push, &frame);
     let _ = context.log.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &value);
-    if context.can_apply(ValueType::JobBatch, JobBatchIntent::Activated, 1) {
+    if context.can_apply() {
         let indexed = JobValue { deadline, ..*job };
         applier::put_encoded_job(context.state, job_key, JobState::Activated, &indexed, &encoded);
     }

@@ -4,7 +4,6 @@
 //! instance catches up like a resumed one ([`super::resumption`]). Rivals are the events of the same element instance, of the
 //! scopes around it, and of the elements inside it, across call activities.
 
-use tidemill_base::level::Capability;
 use tidemill_model::ElementIndex;
 use tidemill_record::ValueType;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, Value};
@@ -69,9 +68,6 @@ impl Event {
 /// Makes the instance catch up if another event may have occurred before this one, and defers a limited number of such rivals.
 /// The event then has to be deferred too, and asks again when it is next.
 pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
-    if !context.level.has(Capability::SharedDeferrals) {
-        return false;
-    }
     let (unanswered, timers) = (unanswered_subscriptions(context, event), earlier_timers(context, event));
     let has_rivals = !unanswered.is_empty() || !timers.is_empty() || has_local_rival(context, event);
     if !has_rivals || !takes_part(context, event.process_instance_key) {

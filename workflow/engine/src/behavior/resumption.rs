@@ -10,7 +10,6 @@
 //!
 //! The instances of a call hierarchy that are not suspended catch up together, with one order and one mark.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{
     DeferralValue, MessageSubscriptionValue, ProcessMessageSubscriptionValue, TimerValue, Value,
 };
@@ -43,21 +42,17 @@ pub fn resume(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 pub fn catch_up(context: &mut Context<'_, '_, '_>, process_instance_key: i64) {
     let root = suspension::shared_order(context, process_instance_key);
     let key = root.unwrap_or(process_instance_key);
-    if context.level.has(Capability::OrderedDeferrals) || root.is_some() {
-        let mark = DeferralValue {
-            process_instance_key: key,
-            value_type: ValueType::Deferral,
-            target_key: key,
-            occurred_at: context.now_ms().max(suspension::BEFORE_EVENTS),
-            rank: i64::MAX,
-            root_key: root.unwrap_or(-1),
-            reached_at: root
-                .and_then(|root| context.state.shared_mark(root))
-                .map_or(-1, |mark| mark.reached_at),
-            ..DeferralValue::default()
-        };
-        context.event(key, ValueType::Deferral, DeferralIntent::Deferred, &mark);
-    }
+    let mark = DeferralValue {
+        process_instance_key: key,
+        value_type: ValueType::Deferral,
+        target_key: key,
+        occurred_at: context.now_ms().max(suspension::BEFORE_EVENTS),
+        rank: i64::MAX,
+        root_key: root.unwrap_or(-1),
+        reached_at: root.and_then(|root| context.state.shared_mark(root)).map_or(-1, |mark| mark.reached_at),
+        ..DeferralValue::default()
+    };
+    context.event(key, ValueType::Deferral, DeferralIntent::Deferred, &mark);
     request_release(context, key, 0);
 }
 
@@ -173,11 +168,7 @@ pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) 
             || context.log.overflowed()
             || (count > 0 && context.log.end() >= work.batch_bytes)
         {
-            return request_release(
-                context,
-                order_key,
-                if context.level.has(Capability::OrderedDeferrals) { CONTINUED } else { 0 },
-            );
+            return request_release(context, order_key, CONTINUED);
         }
         if is_ordered && count == 0 && attempt != CONTINUED {
             let other = other_commands(context, order_key).next();

@@ -1,6 +1,5 @@
 //! The retry policy of a job, and the failure of a job.
 
-use tidemill_base::level::Capability;
 use tidemill_model::ElementIndex;
 use tidemill_model::retry_policy::RetryPolicy;
 use tidemill_record::value::JobValue;
@@ -17,9 +16,6 @@ use crate::table::text_hash_wide;
 /// of its type.
 pub fn policy_of(context: &mut Context<'_, '_, '_>, job_key: i64) -> RetryPolicy {
     let mut policy = RetryPolicy::default();
-    if !context.level.has(Capability::JobPolicies) {
-        return policy;
-    }
     let (_, job) = context.state.job_place(job_key).expect("the caller has found the job");
     for setting in context.state.job_policy(text_hash_wide(job.job_type)).unwrap_or_default().settings.iter()
     {

@@ -1,6 +1,5 @@
 //! Message subscriptions of element instances.
 
-use tidemill_base::level::Capability;
 use tidemill_model::ElementIndex;
 use tidemill_record::value::{
     MessageSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,
@@ -27,14 +26,11 @@ pub fn open(
     let element = instance.definition.element(event);
     let partition = context.state.slot_route(context.config, context.config.slot_of(correlation_key)) as i32;
     let mut business_id = context.buffers.take();
-    if context.level.has(Capability::BusinessIds) {
-        business_id
-            .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
-    }
+    business_id
+        .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
     let former = former_process_ids(context, instance);
     // A subscription that is delayed on its way to another partition still gets the messages of its time.
-    let may_be_delayed =
-        context.level.has(Capability::DelayedSubscriptions) && !context.is_own_partition(partition);
+    let may_be_delayed = !context.is_own_partition(partition);
     let created_at = if may_be_delayed { context.now_ms() } else { -1 };
     let (root_key, reached_at) =
         lag::position(context, instance.process_instance_key).unwrap_or((-1, created_at));
@@ -218,17 +214,11 @@ pub fn migrate_all<'p>(
         let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
         let event = target_of(value.element_id).and_then(|id| instance.definition.process.find(id));
         let event = event.expect("checked before");
-        // Earlier releases do not change this flag on the partition of the message.
-        let interrupting = if context.level.has(Capability::MigratedEvents) {
-            event.interrupting
-        } else {
-            value.interrupting
-        };
         let former = former_process_ids(context, instance);
         let value = ProcessMessageSubscriptionValue {
             bpmn_process_id: &instance.definition.process.id,
             element_id: &event.id,
-            interrupting,
+            interrupting: event.interrupting,
             former_process_ids: former.as_list(),
             ..value
         };

@@ -4,7 +4,6 @@
 //! turn comes: a command when it is processed, a job when a worker would get it, a timer when it is due, and a message or
 //! a signal when it arrives. [`super::resumption`] releases the deferrals in the order of their times.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue};
 use tidemill_record::{DeferralIntent, ValueType};
 
@@ -19,30 +18,26 @@ pub const CLOSED: i64 = -2;
 /// The rank of a subscription that waits for a response from the partition of its messages.
 pub const UNANSWERED: i64 = -1;
 
-/// The root process instance whose order a new deferral of this instance joins. Before feature level 0.5, each instance has its
-/// own order, and it keeps that until its deferrals are released.
+/// The root process instance whose order a new deferral of this instance joins. An instance with deferrals from before release
+/// 0.5 keeps its own order until they are released.
 pub fn shared_order(context: &Context<'_, '_, '_>, process_instance_key: i64) -> Option<i64> {
     let state = &*context.state;
     match state.next_deferral(process_instance_key) {
         Some((_, other)) => Some(other.root_key).filter(|root| *root >= 0),
-        None => (context.level.has(Capability::SharedDeferrals) || !state.deferral_heads.is_empty())
-            .then(|| state.outermost_instance(process_instance_key)),
+        None => Some(state.outermost_instance(process_instance_key)),
     }
 }
 
 /// Writes DEFERRAL DEFERRED. A job, a timer or a subscription is deferred under its own key, and thus at most once.
 pub fn defer(context: &mut Context<'_, '_, '_>, key: i64, value: &DeferralValue<'_>) {
-    let has_order = context.level.has(Capability::OrderedDeferrals);
-    let (occurred_at, rank) =
-        if has_order { (value.occurred_at.max(BEFORE_EVENTS), value.rank) } else { (-1, 0) };
+    let occurred_at = value.occurred_at.max(BEFORE_EVENTS);
     let root_key = shared_order(context, value.process_instance_key).unwrap_or(-1);
-    let was_suspended = (root_key >= 0 || context.level.has(Capability::SharedDeferrals))
-        && context.state.is_suspended(value.process_instance_key);
+    let was_suspended = context.state.is_suspended(value.process_instance_key);
     context.event(
         key,
         ValueType::Deferral,
         DeferralIntent::Deferred,
-        &DeferralValue { occurred_at, rank, root_key, was_suspended, ..*value },
+        &DeferralValue { occurred_at, root_key, was_suspended, ..*value },
     );
 }
 

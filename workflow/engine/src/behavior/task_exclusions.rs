@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_base::level::Capability;
 use tidemill_feel::with_warnings;
 use tidemill_model::{Element, ElementType, PropertyText};
 use tidemill_record::message_pack::{NIL, Reader, items, put_array_header, put_text};
@@ -174,8 +173,6 @@ pub fn at_creation(
     users.dedup();
     let problem = if let Some(slip) = slip {
         slip
-    } else if !context.level.has(Capability::Submissions) {
-        "brokers of release 0.4 ignore it; finish the upgrade".to_owned()
     } else if let Some(assignee) = assignee.filter(|it| users.contains(it)) {
         format!("the model assigns the task to the excluded user '{assignee:.100}'")
     } else {

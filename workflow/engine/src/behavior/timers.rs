@@ -1,6 +1,5 @@
 //! Timers of element instances.
 
-use tidemill_base::level::Capability;
 use tidemill_feel::with_warnings;
 use tidemill_model::graph::TimerKind;
 use tidemill_model::timer::{self, Timer};
@@ -61,19 +60,9 @@ pub fn create(
 }
 
 fn created(context: &mut Context<'_, '_, '_>, timer: &TimerValue<'_>) {
-    let TimerValue { anchor, interval_hash, delay, wait, previous_due_date, .. } =
-        if context.level.has(Capability::ClockRepair) {
-            TimerValue { wait: timer.due_date.saturating_sub(context.now_ms()).max(0), ..*timer }
-        } else {
-            TimerValue::default()
-        };
+    let wait = timer.due_date.saturating_sub(context.now_ms()).max(0);
     let key = context.next_key();
-    context.event(
-        key,
-        ValueType::Timer,
-        TimerIntent::Created,
-        &TimerValue { anchor, interval_hash, delay, wait, previous_due_date, ..*timer },
-    );
+    context.event(key, ValueType::Timer, TimerIntent::Created, &TimerValue { wait, ..*timer });
     context.backlog.held.note_timer((timer.due_date, key));
 }
 
@@ -123,7 +112,7 @@ pub fn event_of<'d>(instance: &Instance<'d>, timer: &TimerValue<'_>) -> &'d Elem
 /// If `timer` is a failed one, its own repetition is still to come.
 ///
 /// # Errors
-/// The cycle cannot be evaluated. A timer with the error keeps its progress, unless an upgrade is unfinished.
+/// The cycle cannot be evaluated. A timer with the error keeps its progress.
 pub fn repeat(
     context: &mut Context<'_, '_, '_>,
     instance: &Instance<'_>,
@@ -152,7 +141,7 @@ pub fn repeat(
                 create(context, instance, event.index, Occurrence { repetitions: remaining, ..*next });
             }
         }
-        Err(failure) if context.level.has(Capability::FailedCycles) => {
+        Err(failure) => {
             // A start event has no instance for an incident, so its timer is due when the evaluation is retried.
             let due_date =
                 if is_start { context.now_ms().saturating_add(FAILED_CYCLE_RETRY_MS) } else { last_ms };
@@ -162,7 +151,6 @@ pub fn repeat(
                 &TimerValue { error_message, due_date, ..new_value(instance, event.index, last) },
             );
         }
-        Err(_) => {}
     }
     next.map(drop)
 }

@@ -1,7 +1,6 @@
 //! State transitions of element instances, and their consequences.
 
-use tidemill_base::level::Capability;
-use tidemill_model::{Element, ElementIndex, ElementType};
+use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::ProcessInstanceIntent as Intent;
 
 use super::{ad_hoc, ad_hoc_flows, compensations, event_sub_processes, events, incidents, joins, waiting};
@@ -30,7 +29,7 @@ pub fn activating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     let scope = instance.definition.element(instance.element.scope);
     // Version 1 does not count compensation handlers in a multi-instance body.
     let is_v2 = instance.element.is_for_compensation && scope.element_type == ElementType::MultiInstanceBody;
-    let version = if is_v2 { context.second_version() } else { 1 };
+    let version = if is_v2 { 2 } else { 1 };
     write_event_version(context, instance, Intent::ElementActivating, version);
 }
 
@@ -90,8 +89,7 @@ pub fn migrated(context: &mut Context<'_, '_, '_>, source: &Instance<'_>, instan
     // Messages are correlated once for each process id, so the instance has to remember its old one.
     let has_new_id = instance.flow_scope_key < 0 && source.element.id != instance.element.id;
     let has_messages = || source.definition.process.elements.iter().any(|element| element.message.is_some());
-    let version =
-        if has_new_id && has_messages() && context.level.has(Capability::MigratedEvents) { 2 } else { 1 };
+    let version = if has_new_id && has_messages() { 2 } else { 1 };
     context.element_event(instance, Intent::ElementMigrated, version);
 }
 
@@ -148,7 +146,7 @@ pub fn take_flow(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, flo
     let taken = instance.sibling(flow, context.next_key());
     flow_taken(context, &taken);
     let target = instance.definition.process.flow(flow).target;
-    if !tokens_wait_at(context, instance.definition.element(target)) {
+    if !instance.definition.element(target).is_inclusive_join() {
         let target = instance.sibling(target, context.next_key());
         request_activation(context, &target);
     }
@@ -157,16 +155,11 @@ pub fn take_flow(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, flo
     }
 }
 
-/// Whether tokens wait at this element for others. Release 0.1 activates an inclusive gateway for each of its tokens.
-fn tokens_wait_at(context: &Context<'_, '_, '_>, element: &Element) -> bool {
-    element.is_inclusive_join() && context.level.has(Capability::InclusiveJoins)
-}
-
 /// Writes SEQUENCE_FLOW_TAKEN without activating the target.
 pub fn flow_taken(context: &mut Context<'_, '_, '_>, flow: &Instance<'_>) {
     assert_eq!(flow.element.element_type, ElementType::SequenceFlow);
     let target = flow.definition.process.flow(flow.element.index).target;
-    let is_v2 = tokens_wait_at(context, flow.definition.element(target));
+    let is_v2 = flow.definition.element(target).is_inclusive_join();
     write_event_version(context, flow, Intent::SequenceFlowTaken, if is_v2 { 2 } else { 1 });
 }
 

@@ -3,7 +3,6 @@
 //! The new task keeps the candidates, dates, form and headers of the job. Its assignee and priority come from the target
 //! element, and so does its form if the old one was embedded in the model. No task listener is called.
 
-use tidemill_base::level::Capability;
 use tidemill_model::Element;
 use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::{Document, JobKind, task_headers};
@@ -36,7 +35,6 @@ pub(crate) fn convert(
     if is_native(source.element) || !is_native(instance.element) || context.log.overflowed() {
         return Ok(());
     }
-    context.require(Capability::UserTaskMigration);
     let job_key = context.state.element(instance.key).expect("a migrated instance exists").job_key;
     // An element that is activating has no such job yet, and one that is completing has none any more.
     let Some(row) = context.state.job(job_key).filter(|row| row.job.job_kind == JobKind::BpmnElement) else {

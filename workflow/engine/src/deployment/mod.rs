@@ -2,7 +2,6 @@
 
 mod decisions;
 mod form;
-mod level;
 mod plan;
 mod planned_form;
 mod read;

@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use md5::{Digest, Md5};
-use tidemill_base::level::Capability;
 use tidemill_feel::budget::{self, Exceeded};
 use tidemill_feel::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX};
 use tidemill_model::limits::DEPLOYMENT_WARNINGS_MAX;
@@ -14,7 +13,6 @@ use tidemill_model::{
 use tidemill_record::value::{DeploymentResource, DeploymentValue};
 
 use super::form::{Form, read_form};
-use super::level::required_capability;
 use super::resource::{Resource, read_generic, read_rpa};
 use crate::definition::CompiledProcess;
 use crate::limits::{DEPLOYED_BYTES_PER_BUDGET, WARNING_CHARS_MAX};
@@ -42,8 +40,6 @@ pub struct ParsedDeployment {
     contents: Vec<Option<([u8; 16], Content)>>,
     /// The checksum of the resource of each process, and the process, by ID.
     processes: HashMap<Arc<str>, ([u8; 16], CompiledProcess)>,
-    /// The newest capability that the resources need.
-    pub(crate) capability: Option<Capability>,
     /// Messages for the client, each a single line.
     pub(crate) warnings: Vec<String>,
     /// The error, if the deployment is rejected.
@@ -155,17 +151,10 @@ fn read_resources(value: &DeploymentValue<'_>) -> ParsedDeployment {
     for resource in value.resources.iter() {
         budget::spend(100);
         let content = read_one(&resource, &mut ids, &mut details, &mut parsed.warnings);
-        match &content {
-            Ok(content) => {
-                let needed =
-                    required_capability(resource.resource, content).into_iter().chain(parsed.capability);
-                parsed.capability = needed.max_by_key(|it| it.level());
-            }
-            Err(error) => {
-                budget::allocate(4 * error.len());
-                problems.push('\n');
-                problems.push_str(error);
-            }
+        if let Err(error) = &content {
+            budget::allocate(4 * error.len());
+            problems.push('\n');
+            problems.push_str(error);
         }
         parsed.push(&resource, content.ok());
     }

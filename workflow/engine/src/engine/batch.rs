@@ -6,7 +6,6 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use tidemill_base::level::{Capability, UPGRADE_UNFINISHED};
 use tidemill_base::running_step;
 use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
@@ -107,8 +106,7 @@ impl Engine {
             let (record, _) = RecordView::read(frame.record).expect("the engine sends complete records");
             let mut roots =
                 self.queue.iter().filter_map(|it| Some(queue_of(&self.state, &log.view(it.written)?)));
-            let is_delayed = self.level.has(Capability::DelayedSubscriptions)
-                && record.header.value_type == ValueType::MessageSubscription
+            let is_delayed = record.header.value_type == ValueType::MessageSubscription
                 && record.header.intent == MessageSubscriptionIntent::Correlate.into();
             let Some(root) = roots.find(|root| *root >= 0).filter(|_| is_delayed) else { return false };
             let (savepoint, value) =
@@ -297,11 +295,7 @@ impl Engine {
         let mut context = self.context(log, effects, &record, request_id);
         let result = catch_unwind(AssertUnwindSafe(|| {
             let _limit = limit.map(|limit| budget::preempt_after(limit.start, limit.steps));
-            let mut outcome = processor::process(&mut context, record.body);
-            if context.exceeds_level {
-                let reason = UPGRADE_UNFINISHED.to_owned();
-                outcome = Err(Rejected::RollBack(RejectionType::InvalidState, reason));
-            }
+            let outcome = processor::process(&mut context, record.body);
             // The test hook panics after the processor, so that there are changes to roll back.
             let must_fail = failing_on.is_some_and(|pattern| contains(record.body, pattern));
             assert!(!must_fail, "told to fail");
@@ -454,8 +448,6 @@ impl Engine {
             earliest_timer_ms: self.earliest_timer_ms,
             postpones_starts: self.postpones_starts,
             free_memory_bytes: self.memory_limits.free_bytes,
-            level: self.level,
-            exceeds_level: false,
             warnings: String::new(),
             header,
             target: self.target,

@@ -74,9 +74,7 @@ impl Engine {
 
     /// The scan, if it can continue.
     pub(super) fn due_dead_end_scan(&self) -> Option<DeadEndScan> {
-        self.dead_end_scan.filter(|_| {
-            self.marks_dead_ends(self.config.level.get()) && self.state.counter(Counter::DeadEndScan) == 0
-        })
+        self.dead_end_scan.filter(|_| self.state.counter(Counter::DeadEndScan) == 0)
     }
 
     /// Notes the next candidates. Returns the progress, which the caller stores once the entry cannot be abandoned any
@@ -86,9 +84,6 @@ impl Engine {
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
     ) -> Option<DeadEndScan> {
-        if !self.marks_dead_ends(self.level) {
-            return self.dead_end_scan;
-        }
         let scan = self.due_dead_end_scan()?;
         if scan.stage != Stage::End {
             let next = scan.next_slice(&self.state, |key| self.dead_end_checks.noted.push(key));

@@ -9,7 +9,6 @@
 
 use std::sync::Arc;
 
-use tidemill_base::level::{Capability, Level};
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 use tidemill_record::frame::encoded;
 use tidemill_record::value::{DeadEndValue, Value};
@@ -23,7 +22,7 @@ use crate::definition::Definition;
 use crate::effects::Effects;
 use crate::limits::{RECORDS_IN_BATCH_MAX, STUCK_JOINS_FOLLOWED_MAX};
 use crate::log::Log;
-use crate::state::{Counter, ElementRow, State};
+use crate::state::{ElementRow, State};
 
 /// The element instances that have to be checked. They are not stored.
 #[derive(Debug, Default)]
@@ -50,13 +49,6 @@ fn is_busy(state: &State, key: i64, row: &ElementRow) -> bool {
 }
 
 impl Engine {
-    /// Whether all replicas can apply marks. A new leader may see marks before it learns that the upgrade is finished.
-    pub(super) fn marks_dead_ends(&self, level: Level) -> bool {
-        level.has(Capability::DeadEnds)
-            || !self.state.dead_ends.is_empty()
-            || self.state.counter(Counter::DeadEndScan) > 0
-    }
-
     /// Notes the subject of a command that is no longer in flight, although it may not have changed anything.
     pub(super) fn note_subject(&mut self, subject: Option<Subject>) {
         self.dead_end_checks.noted.extend(subject.map(|subject| subject.key));
@@ -81,7 +73,7 @@ impl Engine {
             let subjects = subjects_at(state, leftovers);
             self.dead_end_checks.noted.extend(subjects.iter().map(|subject| subject.key));
         }
-        if !self.dead_end_checks.noted.is_empty() && self.marks_dead_ends(self.level) {
+        if !self.dead_end_checks.noted.is_empty() {
             self.check_noted(log, effects, &InFlight::new(self));
         }
     }

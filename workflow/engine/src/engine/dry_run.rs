@@ -155,7 +155,6 @@ impl Engine {
                     key: command.key,
                     source: &source,
                     target: &target,
-                    level: self.level,
                     mappings: mapping.instructions(),
                 };
                 Ok(Consequences::new(&self.state, &subject, entry))

@@ -38,7 +38,6 @@ pub use spilling::Spilling;
 use std::collections::VecDeque;
 
 use thiserror::Error;
-use tidemill_base::level::{Capability, Level};
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
 use tidemill_feel::Zone;
@@ -151,8 +150,6 @@ pub struct Engine {
     wall_clock_ms: i64,
     /// Whether the clock showed another time than the machine's when the current entry began.
     was_changed: bool,
-    /// The level of the current entry. It stays the same for all records of the entry.
-    level: Level,
     /// The counters of the state; `None` after it was rolled back or replaced.
     counters: Option<Counters>,
     /// The key generator of the current entry.
@@ -212,7 +209,6 @@ impl Engine {
         let keys = KeyGenerator::new(config.partition_id, 0, 0);
         let definitions = Definitions::new(config.compiled_bytes_max);
         Self {
-            level: config.level.get(),
             configured: (config.zone, config.has_unique_business_ids, config.idempotency_ms),
             overrides_version: 0,
             config,
@@ -281,9 +277,7 @@ impl Engine {
                 engine.rewind(now_ms, &mut log);
             }
             if !engine.holds(command, log.timestamp, effects) {
-                if is_recovery(command.value_type, command.intent)
-                    && engine.level.has(Capability::RecoveryRecords)
-                {
+                if is_recovery(command.value_type, command.intent) {
                     log.next_position += lost_positions(log.next_position, now_ms);
                 }
                 if command.request_id >= 0 {
@@ -366,7 +360,6 @@ impl Engine {
         self.awaiting.entry_begins();
         self.state.begin_entry(entry_index);
         self.dead_end_checks.noted.clear();
-        self.level = self.config.level.get();
         let counters = self.counters();
         self.keys = KeyGenerator::new(self.config.partition_id, counters.key, now_ms);
         if counters.key == 0 && self.config.is_restored {
@@ -498,9 +491,7 @@ impl Engine {
     /// Whether the log has no records, and has to start with CLUSTER RECOVER because of [`EngineConfig::is_restored`].
     #[inline]
     pub fn needs_initial_recovery(&self) -> bool {
-        self.config.is_restored
-            && self.next_position() == 1
-            && self.config.level.has(Capability::RecoveryRecords)
+        self.config.is_restored && self.next_position() == 1
     }
 
     /// Opens a job stream. Returns false if there are too many streams.

@@ -18,7 +18,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use thiserror::Error;
 use tidemill_record::frame::{QueryAnswerFrame, QueryFrame};
-use tidemill_record::query::response::{AwaitedInstance, Contents, Digest, Json, Running, printed};
+use tidemill_record::query::response::{AwaitedInstance, Contents, Digest, Json, printed};
 use tidemill_record::query::{Query, Request};
 use tidemill_record::value::Value;
 use tidemill_record::{List, json_with_key_texts, message_pack_to_json};
@@ -132,11 +132,6 @@ impl Engine {
             Query::ListTimers(it) => single(it, self.query_timers()),
             Query::FindTaggedProcess(it) => {
                 single(it, state.tagged_or_draining_process(it.process_id, it.tag))
-            }
-            Query::HasInstances(it) => {
-                let has_instances =
-                    state.is_available(it.definition_key) && state.running.contains(&it.definition_key);
-                single(it, Running { has_instances })
             }
             Query::GetResourceKind(it) => single(it, self.query_resource_kind(it.key)),
             Query::GetResource(it) => paged(it, self.query_resource(it.key, from)),

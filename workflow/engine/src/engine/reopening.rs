@@ -1,7 +1,6 @@
-//! Before feature level 0.5, a message for a suspended instance closes its subscription until the resumption. Once the upgrade is
-//! finished, a leader opens these subscriptions again, so that their messages are kept.
+//! Before release 0.5, a message for a suspended instance closed its subscription until the resumption. A leader opens these
+//! subscriptions again, so that their messages are kept.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{DeferralValue, Value};
 use tidemill_record::{DeferralIntent, ValueType};
 
@@ -14,9 +13,7 @@ use crate::log::Log;
 impl Engine {
     /// The deferral at which the scan continues, if it can run.
     pub(super) fn due_reopening(&self) -> Option<(i64, i64)> {
-        self.reopen_from.filter(|_| {
-            !self.state.deferrals.is_empty() && self.config.level.has(Capability::SharedDeferrals)
-        })
+        self.reopen_from.filter(|_| !self.state.deferrals.is_empty())
     }
 
     /// Visits a limited number of deferrals, and returns the next one.

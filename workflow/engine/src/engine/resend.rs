@@ -1,7 +1,6 @@
 //! Resending of unanswered commands to other partitions. The commands are stored in tables, their send time is not. A
 //! command may be sent twice, because the receiver ignores duplicates.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{
     BatchOperationCreationValue, BatchOperationLifecycleValue, BusinessIdValue, ClockValue,
     ClusterVariableValue, CommandDistributionValue, DeploymentValue, GrowthValue, HistoryDeletionValue,
@@ -90,8 +89,7 @@ impl Engine {
             let partition = partition_of_key(subscription.process_instance_key) as i32;
             let intent = ProcessMessageSubscriptionIntent::Correlate.into();
             let key = self.counters.map_or_else(|| self.state.counter(Counter::Key), |counters| counters.key);
-            let progress =
-                (self.config.level.has(Capability::OrderedMessages)).then(|| (key, self.next_position()));
+            let progress = Some((key, self.next_position()));
             let command = messages::correlate_command(&subscription, own, progress);
             send(effects, partition, (-1, ValueType::ProcessMessageSubscription, intent), now_ms, &command);
             return false;

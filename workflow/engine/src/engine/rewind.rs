@@ -4,7 +4,6 @@
 //! Timers, job timeouts and back-offs that have started after the new time would end late. The leader finds them in slices, and
 //! sends each its usual command, which restarts it. An event ends the repair, so that no later leader repeats it.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{ClockValue, JobValue, Value};
 use tidemill_record::{ClockIntent, Document, Intent, JobIntent, TimerIntent, ValueType};
 
@@ -77,7 +76,7 @@ impl Engine {
     #[cold]
     pub(super) fn rewind(&mut self, now_ms: i64, log: &mut Log<'_, '_>) {
         let is_ahead = now_ms > 0 && log.timestamp.saturating_sub(now_ms) >= LEAD_MS_MIN;
-        if !self.level.has(Capability::ClockRepair) || self.was_changed || !is_ahead {
+        if self.was_changed || !is_ahead {
             return;
         }
         (log.timestamp, self.wall_clock_ms) = (now_ms, now_ms);

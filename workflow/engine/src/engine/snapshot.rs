@@ -1,7 +1,5 @@
 //! Snapshots: the state after an entry is written in slices while later entries change it, and can be loaded again.
 
-use tidemill_base::level::Level;
-
 use super::Engine;
 use crate::awaiting_clients::AwaitingClients;
 use crate::state::{Counter, State};
@@ -66,11 +64,6 @@ impl Engine {
     /// The engine time of the last entry, epoch ms.
     pub fn time_ms(&self) -> i64 {
         self.state.counter(Counter::Timestamp)
-    }
-
-    /// The formats that all brokers of the cluster can read.
-    pub fn agreed_level(&self) -> Level {
-        self.config.level.get()
     }
 
     /// Drops the open snapshot, if there is one.

@@ -9,7 +9,6 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_base::level::Capability;
 use tidemill_feel::limits::DOCUMENT_DEPTH_MAX;
 use tidemill_feel::{
     Entries, Environment, Evaluator, Expression, Failure as Failed, Scope, Text, Value, budget, with_warnings,
@@ -203,8 +202,7 @@ pub fn evaluate(
         let message = with_warnings(&message, context.evaluator.warnings());
         Failure::new(ErrorType::IoMappingError, message)
     })?;
-    // The gateways of earlier releases would pass the header to workers.
-    if !branches.is_empty() && context.level.has(Capability::InputBranches) {
+    if !branches.is_empty() {
         context.input_branches = Some((scope_key, branches));
     }
     Ok(out)

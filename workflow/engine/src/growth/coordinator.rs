@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{CommandDistributionValue, GrowthValue, TopicValue, Value};
 use tidemill_record::{ClusterVariableScope, GrowthIntent, ListBuffer, TopicIntent, TopicStage, ValueType};
 
@@ -30,10 +29,8 @@ pub fn begin_stage(context: &mut Context<'_, '_, '_>, added: &TopicValue<'_>) {
     let partitions: Vec<u32> = match added.stage {
         TopicStage::Creating => {
             copy::push_variables(context.state, ClusterVariableScope::Global, &mut items);
-            if context.level.has(Capability::DistributedListeners) {
-                copy::push_listeners(context.state, &mut items);
-                copy::push_job_policies(context, added.extends, &mut items);
-            }
+            copy::push_listeners(context.state, &mut items);
+            copy::push_job_policies(context, added.extends, &mut items);
             added.partitions().collect()
         }
         TopicStage::Announcing | TopicStage::Moving => {

@@ -1,4 +1,4 @@
-//! Lends the permits of release 0.4's limits on the topic's first partition, until the upgrade is finished and they are replaced.
+//! Lends the permits of release 0.4's limits on the topic's first partition, until they are replaced.
 //!
 //! A lent permit counts towards the concurrency until its job is reported as ended. It also occupies a token of the bucket until
 //! its activation is reported, and only then does that token start to refill. The rate therefore holds whenever a partition uses
@@ -6,7 +6,6 @@
 
 use std::cmp::Reverse;
 
-use tidemill_base::level::Capability;
 use tidemill_record::{PermitMode, PermitTable};
 
 use super::member::{Grant, Report};
@@ -54,7 +53,7 @@ pub(super) fn take_report(
     (key_hash, partition): (i64, i64),
     report: &Report,
 ) {
-    if context.level.has(Capability::SharedLimits) && limit.is_open && !limit.is_outdated {
+    if limit.is_open && !limit.is_outdated {
         changes.put_limit(context.state, &LimitRow { is_outdated: true, ..limit });
         changes.requests_renewal = true;
     }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use tidemill_base::level::Capability;
 use tidemill_feel::budget::Reading;
 use tidemill_model::PropertyText;
 use tidemill_record::message_pack::Reader;
@@ -10,7 +9,6 @@ use tidemill_record::value::JobValue;
 use tidemill_record::{LimitPhase, PermitTable, host_key};
 
 use super::Changes;
-use crate::behavior::incidents;
 use crate::context::Context;
 use crate::expression::{self, Property};
 use crate::failure::Failure;
@@ -109,7 +107,7 @@ fn keying_limit(state: &State, policy: &PolicyRow) -> Option<LimitRow> {
 #[inline]
 pub fn prepare(context: &mut Context<'_, '_, '_>, job: &mut JobValue<'_>) {
     let Some(policy) = context.state.job_gate(job.job_type) else { return };
-    job.created_at = if context.level.has(Capability::SharedLimits) { context.now_ms() } else { 0 };
+    job.created_at = context.now_ms();
     if let Some(limit) = keying_limit(context.state, &policy)
         && let Ok(key_hash) = evaluate(context, limit.job_type, job.element_instance_key)
     {
@@ -119,15 +117,7 @@ pub fn prepare(context: &mut Context<'_, '_, '_>, job: &mut JobValue<'_>) {
 }
 
 /// Gives a key to an activatable job. One that cannot be evaluated holds the job.
-///
-/// # Errors
-/// It cannot be evaluated, and brokers of release 0.4 expect an incident.
-fn assign(
-    context: &mut Context<'_, '_, '_>,
-    changes: &mut Changes,
-    limit: &LimitRow,
-    job_key: i64,
-) -> Result<(), Failure> {
+fn assign(context: &mut Context<'_, '_, '_>, changes: &mut Changes, limit: &LimitRow, job_key: i64) {
     let (_, job) = context.state.job_place(job_key).expect("an activatable job exists");
     // Only a change of its variables assigns a job under the same limit again.
     let (scope_key, known_host) =
@@ -143,7 +133,6 @@ fn assign(
                 &NumberRow { number },
             ),
         },
-        Err(failure) if !context.level.has(Capability::SharedLimits) => return Err(failure),
         Err(failure) => {
             let message = format!("{:.ERROR_CHARS_MAX$}", failure.message);
             if context.state.key_errors.get(&limit.id) != Some(message.as_bytes()) {
@@ -159,7 +148,6 @@ fn assign(
         }
     }
     changes.wake(limit.job_type);
-    Ok(())
 }
 
 /// Gives a key to an activatable job unless it has a valid and current one. Returns false if the job has changed.
@@ -174,10 +162,8 @@ pub fn ensure(
     }
     let Some(limit) = keying_limit(context.state, policy) else { return true };
     let mut changes = Changes::default();
-    match assign(context, &mut changes, &limit, job_key) {
-        Ok(()) => changes.finish(context),
-        Err(failure) => incidents::create_for_job(context, job_key, &failure),
-    }
+    assign(context, &mut changes, &limit, job_key);
+    changes.finish(context);
     false
 }
 
@@ -193,7 +179,7 @@ pub fn update_host(context: &mut Context<'_, '_, '_>, job_key: i64) {
     let is_waiting = state.keyed_jobs.contains(&(limit_id, queue, -i64::from(job.priority), job_key));
     if let Some(limit) = state.job_limit(limit_id).filter(|limit| limit.has_hosts && is_waiting) {
         let mut changes = Changes::default();
-        assign(context, &mut changes, &limit, job_key).expect("only feature level 0.5 has hosts");
+        assign(context, &mut changes, &limit, job_key);
         changes.finish(context);
     }
 }
@@ -228,7 +214,7 @@ pub fn retry_invalid(context: &mut Context<'_, '_, '_>, process_instance_key: i6
             context.state.keyed_jobs.contains(&(limit.id, INVALID_HASH, -i64::from(job.priority), job_key))
         };
         if let Some(limit) = limits.iter().find(is_held) {
-            assign(context, &mut changes, limit, job_key).expect("only feature level 0.5 has invalid keys");
+            assign(context, &mut changes, limit, job_key);
         }
     }
     if !changes.items.list.is_empty() {
@@ -236,32 +222,26 @@ pub fn retry_invalid(context: &mut Context<'_, '_, '_>, process_instance_key: i6
     }
 }
 
-/// Gives keys to the next jobs that were waiting before the limit existed. Returns those that need an incident.
-pub(super) fn assign_next(
-    context: &mut Context<'_, '_, '_>,
-    changes: &mut Changes,
-    limit: LimitRow,
-) -> Vec<(i64, Failure)> {
-    let (mut failures, mut from, work) = (Vec::new(), limit.cursor_key, Work::begin());
+/// Gives keys to the next jobs that were waiting before the limit existed.
+pub(super) fn assign_next(context: &mut Context<'_, '_, '_>, changes: &mut Changes, limit: LimitRow) {
+    let (mut from, work) = (limit.cursor_key, Work::begin());
     changes.wake(limit.job_type);
     for _ in 0..PERMIT_ITEMS_MAX {
         let Some(job_key) = context.state.activatable_from(limit.job_type, from) else {
             changes.put_limit(context.state, &LimitRow { phase: LimitPhase::Active, cursor_key: 0, ..limit });
-            return failures;
+            return;
         };
         from = job_key + 1;
         let (limit_id, key_hash) =
             context.state.job_place(job_key).expect("an activatable job exists").1.policy_key;
         if limit_id != limit.id || key_hash == INVALID_HASH {
-            failures
-                .extend(assign(context, changes, &limit, job_key).err().map(|failure| (job_key, failure)));
+            assign(context, changes, &limit, job_key);
         }
         if work.is_exhausted() {
             break;
         }
     }
     changes.put_limit(context.state, &LimitRow { cursor_key: from, ..limit });
-    failures
 }
 
 const _: () = assert!((NULL_HASH | INVALID_HASH) & 2 == 0, "other hashes have this bit");

@@ -26,7 +26,6 @@ pub mod settings;
 pub mod stored;
 
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::Capability;
 use tidemill_record::frame::{FrameKind, JobsAvailableFrame};
 use tidemill_record::value::{JobPermitValue, PermitItem, Value};
 use tidemill_record::{
@@ -38,7 +37,7 @@ pub use loans::is_scheduler_silent;
 pub use member::{decline, note_worker};
 
 use crate::applier;
-use crate::behavior::{distribute, incidents};
+use crate::behavior::distribute;
 use crate::config::EngineConfig;
 use crate::context::{Context, Outcome};
 use crate::limits::{PERMIT_ROWS_REMOVED_MAX, PERMIT_STALL_MS};
@@ -237,7 +236,7 @@ impl Reports {
 
 /// Processes CONTINUE.
 fn run_step(context: &mut Context<'_, '_, '_>, _: &[u8]) -> Outcome {
-    let (mut changes, mut reports, mut failed_keys) = (Changes::default(), Reports::default(), Vec::new());
+    let (mut changes, mut reports) = (Changes::default(), Reports::default());
     let unsettled = next_unsettled(context.state, context.config);
     if let Some(limit) = unsettled {
         let report = reports.of(context.config, &limit);
@@ -246,9 +245,7 @@ fn run_step(context: &mut Context<'_, '_, '_>, _: &[u8]) -> Outcome {
             LimitPhase::Closing => member::close(context, &mut changes, limit, report),
             LimitPhase::Counting => member::count_activated(context, &mut changes, limit, report),
             LimitPhase::Counted => compat::open(context, &mut changes, limit),
-            LimitPhase::Keying | LimitPhase::Active => {
-                failed_keys = keys::assign_next(context, &mut changes, limit)
-            }
+            LimitPhase::Keying | LimitPhase::Active => keys::assign_next(context, &mut changes, limit),
             LimitPhase::Retired => {
                 changes.mark(
                     context.state,
@@ -263,7 +260,6 @@ fn run_step(context: &mut Context<'_, '_, '_>, _: &[u8]) -> Outcome {
     loans::lend(context.state, context.config, &mut changes);
     exchange(context, &mut changes, reports);
     changes.finish(context);
-    failed_keys.iter().for_each(|(job_key, failure)| incidents::create_for_job(context, *job_key, failure));
     if unsettled.is_some_and(|limit| limit.id == PENDING_RENEWAL) {
         job_policy::restart_limits(context);
     }
@@ -394,8 +390,7 @@ fn receive(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, known_key) = (context.header.key, context.state.counter(Counter::JobPolicies));
     let from = partition_of_key(key);
     // Without an acknowledgement, the sender repeats the message.
-    let is_scheduled =
-        context.level.has(Capability::SharedLimits) && context.is_own_partition(SCHEDULER as i32);
+    let is_scheduled = context.is_own_partition(SCHEDULER as i32);
     let is_of_topic = context.state.has_partition(context.config, from);
     let is_early =
         |it: PermitItem<'_>| it.limit_id > known_key && !context.state.permit_lenders.contains(&it.limit_id);

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_base::level::{Capability, Level};
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{Element, PropertyText};
 use tidemill_record::value::{
@@ -31,8 +30,6 @@ pub struct Subject<'a> {
     pub source: &'a Definition,
     /// Its definition after the operation.
     pub target: &'a Definition,
-    /// The formats that all brokers can read.
-    pub level: Level,
     /// The mappings of a migration.
     pub mappings: List<'a, MappingInstruction<'a>>,
 }
@@ -127,13 +124,7 @@ impl Consequences {
                 join.id,
                 Vec::from_iter(flows).join("' and '")
             );
-            // The gateways of earlier releases do not know this type.
-            let warning = if subject.level.has(Capability::SurplusTokenWarnings) {
-                Warning::SurplusToken
-            } else {
-                Warning::JoinBlocked
-            };
-            found.warn(warning, &join.id, message);
+            found.warn(Warning::SurplusToken, &join.id, message);
         }
         found
     }

@@ -78,9 +78,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.buffers.give(encoded);
         return outcome;
     }
-    if let Some(capability) = parsed.capability {
-        context.require(capability);
-    }
     warnings.extend_from_slice(&parsed.warnings);
     context.warnings = warnings.join("\n");
     let start = context.log.end();

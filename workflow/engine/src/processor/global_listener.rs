@@ -2,14 +2,10 @@
 //!
 //! Partition 1 decides on a change and distributes the complete list to all topics, and later to each new one. A list has
 //! the key of its change, so a command that arrives late or twice never replaces a newer list.
-//!
-//! With the formats of release 0.3, a partition distributes a list only within its topic, and the gateway sends it to the
-//! first partition of each topic.
 
 use std::ops::Range;
 
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::Capability;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{
     GlobalListenerBatchIntent as BatchIntent, GlobalListenerIntent as Intent, ListBuffer, RejectionType,
@@ -78,8 +74,7 @@ fn check(
     }
     let stored = context.state.stored_global_listeners().listeners;
     let is_stored = stored.iter().any(|other| other.id == value.id);
-    let is_configured =
-        global_listeners::configured(context.config, context.level).iter().any(|other| other.id == value.id);
+    let is_configured = global_listeners::configured(context.config).iter().any(|other| other.id == value.id);
     let (rejection_type, problem) = match event {
         Intent::Created if is_stored || is_configured => {
             (RejectionType::AlreadyExists, "it already exists".to_owned())
@@ -102,9 +97,7 @@ fn check(
 fn store_and_distribute(context: &mut Context<'_, '_, '_>, batch: &GlobalListenerBatchValue<'_>) {
     let key = context.next_key();
     let written = context.event(key, ValueType::GlobalListenerBatch, BatchIntent::Configured, batch);
-    if context.level.has(Capability::DistributedListeners)
-        && context.config.partition_id == PartitionId::CATALOG
-    {
+    if context.config.partition_id == PartitionId::CATALOG {
         distribute::to_all_topics(context, key, CONFIGURE, batch, written);
     } else {
         distribute::command(context, key, CONFIGURE, batch, written);

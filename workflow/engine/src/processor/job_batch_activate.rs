@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_base::level::Capability;
 use tidemill_record::pattern::matches;
 use tidemill_record::value::{JobBatchValue, JobKey, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, List, ListBuffer, RejectionType, ValueType};
@@ -46,9 +45,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let key = context.next_key();
         context.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &activated)
     });
-    let is_drained = context.level.has(Capability::ConcurrentPolls)
-        && !activated.truncated
-        && !job_limits::has_available_job(context.state, value.job_type);
+    let is_drained = !activated.truncated && !job_limits::has_available_job(context.state, value.job_type);
     context.streams.note_poll(&value, !is_empty, is_drained, context.keys.now_ms());
     let mut response = context.buffers.take();
     let max_jobs_to_activate = if is_reserved && is_empty { 0 } else { value.max_jobs_to_activate };
@@ -168,7 +165,7 @@ fn collect(
     let share = if value.share_bytes > 0 { value.share_bytes as usize } else { usize::MAX };
     let bytes_max = context.config.max_message_bytes.min(share);
     let count_max = (value.max_jobs_to_activate.max(0) as usize).min(JOBS_IN_ACTIVATION_MAX);
-    let (deadline, granted_timeout) = leases::deadline(context.level, context.now_ms(), value.timeout);
+    let (deadline, granted_timeout) = leases::deadline(context.now_ms(), value.timeout);
     let job_type = text_hash_wide(value.job_type);
     let mut variables = context.buffers.take();
     let mut candidates = Candidates::new(context.state, job_type, JobPosition::start_of(value), count_max);

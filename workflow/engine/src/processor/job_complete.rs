@@ -62,7 +62,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
                 .put(out);
         }
     });
-    if context.can_apply(ValueType::Job, JobIntent::Completed, 1) {
+    if context.can_apply() {
         applier::remove_known_job(context.state, key, index_entry, element_instance_key);
     }
     context.respond(written);

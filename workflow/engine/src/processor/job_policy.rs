@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::Capability;
 use tidemill_record::frame::encoded;
 use tidemill_record::value::{JobPolicyValue, JobSetting, NAMED_LIMITS, Value};
 use tidemill_record::{Intent, JobPolicyIntent, ListBuffer, RejectionType, ValueType};
@@ -141,12 +140,6 @@ fn check_sharing(
     new: &Settings<'_>,
 ) -> Result<(), Refusal> {
     let (name, is_named) = (command.job_type, command.first_partition == NAMED_LIMITS);
-    if !context.level.has(Capability::SharedLimits)
-        && (is_named || new.contains_key(LIMIT) || new.contains_key(HOST_CONCURRENCY))
-    {
-        let but = "named limits and limits per host need a finished upgrade; run `tidemill cluster upgrade --finish`";
-        return Err((RejectionType::InvalidState, but.to_owned()));
-    }
     let named = stored(context.state, Some(NAMED_LIMITS));
     if let Some(limit) = new.get(LIMIT).filter(|limit| named.iter().all(|it| it.job_type != **limit)) {
         return Err((RejectionType::InvalidArgument, format!("the job limit '{limit:.100}' does not exist")));
@@ -230,9 +223,7 @@ fn changed(
         [limits[0] == old_limits[0], limits[1] == old_limits[1] && new.get("key") == old_settings.get("key")];
     let old_ids = old.map_or([0; 2], |old| old.limit_ids);
     let is_shared = new.contains_key(LIMIT) || new.contains_key(HOST_CONCURRENCY);
-    let is_scheduled = is_shared
-        || context.level.has(Capability::SharedLimits)
-            && limits.iter().flatten().any(LimitRow::needs_permits);
+    let is_scheduled = is_shared || limits.iter().flatten().any(LimitRow::needs_permits);
     let had_lender = lenders::limit_row(context.state, old_ids[0].max(old_ids[1])).is_some();
     let limit_ids = [0, 1].map(|index| match limits[index] {
         _ if is_named => 0,
@@ -291,7 +282,7 @@ fn update_lenders(
         let (old_ids, mut id) = (policy.limit_ids, policy.limit_ids[0].max(policy.limit_ids[1]));
         let may_convert = renewal != Renewal::Changed { may_convert: false }
             || lenders::limit_row(context.state, id).is_some();
-        match plan.filter(|_| context.level.has(Capability::SharedLimits) && may_convert) {
+        match plan.filter(|_| may_convert) {
             None if renewal == Renewal::All => {
                 policy.limit_ids = old_ids.map(|id| if id == 0 { 0 } else { context.next_key() })
             }
@@ -328,7 +319,7 @@ fn list_of(context: &mut Context<'_, '_, '_>, first_partition: i32) -> (i64, Vec
         first_partition,
         change_key,
         policies: policies.as_list(),
-        closes_limits: context.level.has(Capability::SharedLimits),
+        closes_limits: true,
         ..JobPolicyValue::default()
     };
     (change_key, encoded(&list))

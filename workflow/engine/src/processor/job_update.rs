@@ -94,7 +94,7 @@ fn check(
 /// Writes and applies the event for one attribute.
 fn change(context: &mut Context<'_, '_, '_>, attribute: Attribute, value: &JobValue<'_>) -> WrittenRecord {
     let key = context.header.key;
-    let (deadline, granted_timeout) = leases::deadline(context.level, context.now_ms(), value.timeout);
+    let (deadline, granted_timeout) = leases::deadline(context.now_ms(), value.timeout);
     let job = context.state.job(key).expect("the guard checked that the job exists").job;
     let (intent, updated) = match attribute {
         Attribute::Retries => (JobIntent::RetriesUpdated, JobValue { retries: value.retries, ..job }),

@@ -2,7 +2,6 @@
 //! to the partition of the message. A command may arrive twice. The second one changes nothing and is acknowledged
 //! again.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
     Document, MessageSubscriptionIntent as Intent, ProcessMessageSubscriptionIntent, RejectionType,
@@ -33,7 +32,7 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     if let Some(row) = context.state.message_subscription(value.element_instance_key, value.message_name) {
         // The acknowledgement also says that no message waits.
-        if !(row.correlating && (value.is_ordered || context.level.has(Capability::DelayedSubscriptions))) {
+        if !row.correlating {
             acknowledge_create(context, &value);
         }
         let reason = format!(
@@ -241,7 +240,6 @@ pub fn migrate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
     let row = context.state.message_subscription(value.element_instance_key, value.message_name);
     let keeps_receiver = row.is_some_and(|row| row.correlating)
-        && context.level.has(Capability::MigratedCorrelations)
         && (value.bpmn_process_id != subscription.bpmn_process_id
             || !subscription.receiving_process_id.is_empty());
     let migrated = MessageSubscriptionValue {

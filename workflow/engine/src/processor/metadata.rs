@@ -2,7 +2,6 @@
 //! therefore safe. The engine also writes some entries itself.
 
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::Capability;
 use tidemill_record::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_STORE_BYTES_MAX};
 use tidemill_record::value::{MetadataValue, RECOVERY_ENTRY, claims_entry};
 use tidemill_record::{MetadataIntent, RejectionType, ValueType};
@@ -49,16 +48,14 @@ fn store(context: &mut Context<'_, '_, '_>, value: MetadataValue<'_>) {
 
 /// Lets each initial member of a new partition range claim its replicas once.
 pub(super) fn invite_claims(context: &mut Context<'_, '_, '_>, first_partition: u32) {
-    if context.level.has(Capability::MetadataStore) {
-        let (name, revision) = (claims_entry(first_partition), context.state.metadata_revision() + 1);
-        store(context, MetadataValue { name: &name, revision, content: "invited" });
-    }
+    let (name, revision) = (claims_entry(first_partition), context.state.metadata_revision() + 1);
+    store(context, MetadataValue { name: &name, revision, content: "invited" });
 }
 
 /// Records a restore or forced recovery. Brokers may know revisions that the log has lost, so the revision skips ahead
 /// as far as the keys have.
 pub(super) fn record_recovery(context: &mut Context<'_, '_, '_>) {
-    if context.level.has(Capability::RecoveryRecords) && context.config.partition_id == PartitionId::CATALOG {
+    if context.config.partition_id == PartitionId::CATALOG {
         let revision = context.keys.last().max(context.state.metadata_revision() + 1);
         let time_ms = context.keys.now_ms().to_string();
         store(context, MetadataValue { name: RECOVERY_ENTRY, revision, content: &time_ms });

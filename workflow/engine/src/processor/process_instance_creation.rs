@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::ProcessInstanceCreationValue;
 use tidemill_record::{Document, ProcessInstanceCreationIntent, RejectionType, ValueType};
 
@@ -103,9 +102,6 @@ fn create_instance(
         version: definition.version,
         process_definition_key: definition.key,
         process_instance_key,
-        // The gateway may learn before this broker that an upgrade is finished. That must not fail the request.
-        traceparent: if context.level.has(Capability::TraceContext) { value.traceparent } else { "" },
-        started_by: if context.level.has(Capability::TaskPermissions) { value.started_by } else { "" },
         redirected_to: 0,
         request_digest: "",
         ..value

@@ -1,7 +1,6 @@
 //! PROCESS_MESSAGE_SUBSCRIPTION CREATE, CORRELATE, DELETE: commands from the partition of the message to the partition
 //! of the process instance. A command may arrive twice. The second one changes nothing and is acknowledged again.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
     DeferralIntent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType,
@@ -138,22 +137,20 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             value.published_at < 0
         }
     };
-    if is_suspended && (!context.level.has(Capability::SharedDeferrals) || has_client()) {
+    if is_suspended && has_client() {
         // A client that waits for the correlation learns that it has failed. The rejection closes the other side.
         suspension::defer_subscription(context, key, &subscription, suspension::CLOSED);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
-        if context.level.has(Capability::SharedDeferrals) {
-            let command = subscriptions::create_command(&subscription);
-            let (partition, command) =
-                subscriptions::addressed(context.state, context.config, &subscription, &command);
-            partitions::send_after_others(
-                context,
-                partition,
-                ValueType::MessageSubscription,
-                MessageSubscriptionIntent::Create,
-                &command,
-            );
-        }
+        let command = subscriptions::create_command(&subscription);
+        let (partition, command) =
+            subscriptions::addressed(context.state, context.config, &subscription, &command);
+        partitions::send_after_others(
+            context,
+            partition,
+            ValueType::MessageSubscription,
+            MessageSubscriptionIntent::Create,
+            &command,
+        );
         return Ok(());
     }
     if value.interrupting != subscription.interrupting && !is_local {

@@ -2,9 +2,8 @@
 //! partitions.
 //!
 //! A process with running instances drains: each partition allows no new ones, and deletes the process with its last
-//! instance. Until the upgrade to release 0.3 is finished, the client's command is rejected instead, as in release 0.2.
+//! instance.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{ResourceDeletionValue, Value};
 use tidemill_record::{DEFAULT_TENANT, RejectionType, ResourceDeletionIntent, TopicStage, ValueType};
 
@@ -75,9 +74,6 @@ pub(super) fn exists(state: &State, key: i64) -> bool {
 /// it again.
 pub(super) fn obstacle(context: &Context<'_, '_, '_>, resource_key: i64) -> Option<&'static str> {
     let state = &*context.state;
-    if !context.level.has(Capability::DrainingDeletion) && state.running.contains(&resource_key) {
-        return Some("there are still running instances");
-    }
     if state.growth().is_some_and(|growth| growth.stage <= TopicStage::Copying) {
         return Some("the resources are being copied to new partitions");
     }

@@ -3,7 +3,6 @@
 //!
 //! One command triggers a limited number of subscriptions. A follow-up command continues with the rest.
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{SignalSubscriptionValue, SignalValue, Value};
 use tidemill_record::{RejectionType, SignalIntent, ValueType};
 
@@ -67,7 +66,6 @@ fn trigger_subscriptions(context: &mut Context<'_, '_, '_>, signal: &SignalValue
         context.buffers.give(bytes);
         last_subscription_key = key;
     }
-    let end_key = if context.level.has(Capability::BoundedWalks) { end_key } else { i64::MAX };
     let rest = SignalValue { last_subscription_key, end_key, ..*signal };
     context.command(signal_key, ValueType::Signal, SignalIntent::Broadcast, &rest);
 }
@@ -93,9 +91,7 @@ fn trigger(
     } else if events::can_trigger(context, instance_key) {
         let row = context.state.element(instance_key).expect("checked before");
         let key = row.process_instance_key;
-        if context.state.is_suspended(key)
-            || context.level.has(Capability::SharedDeferrals) && context.state.is_catching_up(key)
-        {
+        if context.state.is_suspended(key) || context.state.is_catching_up(key) {
             return deferred_signals::defer(context, key, subscription_key, signal);
         }
         let instance = Instance::from_row(&definition, instance_key, &row);

@@ -1,7 +1,6 @@
 //! PROCESS_INSTANCE SUSPEND and RESUME, DEFERRAL RELEASE, and the treatment of all other commands of a suspended process
 //! instance. See [`crate::behavior::suspension`].
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{
     CONNECTOR_WORKER, ConditionalSubscriptionValue, DeferralValue, JobValue, Value, VariableDocumentValue,
 };
@@ -97,7 +96,6 @@ pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outco
         // The rest of an evaluation must see the same variables as its beginning. Only its true results are deferred.
         Treatment::Defer
             if header.value_type == ValueType::ConditionalSubscription
-                && context.level.has(Capability::ConditionResults)
                 && ConditionalSubscriptionValue::take(body).is_ok_and(|it| !it.is_satisfied) =>
         {
             None
@@ -129,8 +127,7 @@ fn defer_command(context: &mut Context<'_, '_, '_>, key: i64, body: &[u8]) {
 /// be renewed, because its call would otherwise be repeated.
 fn treat_job_command(context: &mut Context<'_, '_, '_>, key: i64, body: &[u8]) -> Option<Outcome> {
     let CommandHeader { key: job_key, intent, request_id, .. } = context.header;
-    let is_connector = context.level.has(Capability::SharedLimits)
-        && context.state.job(job_key).is_some_and(|row| row.job.worker == CONNECTOR_WORKER);
+    let is_connector = context.state.job(job_key).is_some_and(|row| row.job.worker == CONNECTOR_WORKER);
     if !job::is_final_report(intent) {
         let is_renewal = intent == JobIntent::UpdateTimeout.into()
             || intent == JobIntent::Update.into()

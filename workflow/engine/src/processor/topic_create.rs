@@ -2,7 +2,6 @@
 //! repeated command gets the same answer. Another topic with the same name is rejected.
 
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::Capability;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 
@@ -46,9 +45,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let written = context.event(key, ValueType::Topic, TopicIntent::Created, &created);
     context.respond(written);
     super::cluster_variable::copy_to(context, created.partitions());
-    if context.level.has(Capability::DistributedListeners) {
-        super::global_listener::copy_to(context, created.partitions());
-    }
+    super::global_listener::copy_to(context, created.partitions());
     Ok(())
 }
 

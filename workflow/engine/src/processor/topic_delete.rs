@@ -5,7 +5,6 @@
 
 use std::ops::Range;
 
-use tidemill_base::level::Capability;
 use tidemill_record::value::{TopicValue, Value};
 use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 
@@ -17,7 +16,7 @@ use crate::growth::coordinator::{self, ranges_of};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value @ TopicValue { name, first_partition, .. } = decode(context, body)?;
-    if value.extends != 0 && context.level.has(Capability::ChangeCancellation) {
+    if value.extends != 0 {
         return cancel_growth(context, &value, body);
     }
     if !context

@@ -1,6 +1,5 @@
 //! USER_TASK COMPLETE: completes the user task and its element instance.
 
-use tidemill_base::level::Capability;
 use tidemill_record::task_pattern::may_overwrite_variables;
 use tidemill_record::value::UserTaskValue;
 use tidemill_record::{Document, UserTaskIntent as Intent};
@@ -25,8 +24,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             Err((kind, reason)) => return context.reject(kind, &reason, body),
         };
         let variables = result.as_deref().map_or(value.variables, Document);
-        let is_limited = requested.is_limited && context.level.has(Capability::Submissions);
-        let completed = UserTaskValue { variables, is_limited, ..requested };
+        let completed = UserTaskValue { variables, ..requested };
         if user_task::transition(
             context,
             instance,

@@ -116,6 +116,45 @@ impl Harness {
         Self::with(config())
     }
 
+    /// Starts again from a stored log, in which each entry follows its length as a little-endian u32.
+    pub fn load(&mut self, mut log: &[u8]) {
+        let mut entries = Vec::new();
+        while let Some((length, rest)) = log.split_first_chunk() {
+            let entry;
+            (entry, log) = rest.split_at(u32::from_le_bytes(*length) as usize);
+            entries.push(entry.to_vec());
+        }
+        self.restart_from(entries);
+    }
+
+    /// Undoes all events of a type, as if a release without them had written the log. Rejections keep their positions.
+    pub fn forget(&mut self, value_type: ValueType) {
+        let without = |entry: &Entry| {
+            let mut bytes = Vec::new();
+            for mut record in records(&entry.bytes).flatten() {
+                if record.header.value_type == value_type {
+                    record.header.record_type = tidemill_record::RecordType::CommandRejection;
+                }
+                tidemill_record::put_record(&mut bytes, &record.header, "", |out| {
+                    out.extend_from_slice(record.body)
+                });
+            }
+            bytes
+        };
+        self.restart_from(self.log.iter().map(without).collect());
+        self.keys.retain(|(name, _), _| name != value_type.name());
+    }
+
+    fn restart_from(&mut self, entries: Vec<Vec<u8>>) {
+        *self = Self { now_ms: self.now_ms, ..Self::with(self.config.clone()) };
+        for bytes in entries {
+            self.entry_index += 1;
+            self.engine.apply(self.entry_index, &bytes).unwrap();
+            self.push_records(&bytes);
+            self.log.push(Entry { index: self.entry_index, now_ms: self.now_ms, cause: Cause::Due, bytes });
+        }
+    }
+
     pub fn with(config: EngineConfig) -> Self {
         // Tests read the variables of jobs from the records.
         let config = EngineConfig { logs_job_variables: true, ..config };
@@ -304,16 +343,8 @@ impl Harness {
         (processed, out.bytes().to_vec())
     }
 
-    fn add_records(&mut self, bytes: &[u8], processed: Processed) {
-        let mut position = processed.first_position + processed.skipped_positions();
-        for record in records(bytes) {
-            let record = record.expect("a record that the engine wrote");
-            assert_eq!(record.header.position, position, "positions are contiguous");
-            assert_eq!(record.header.timestamp, processed.timestamp);
-            position += 1;
-            if !self.keeps_records {
-                continue;
-            }
+    fn push_records(&mut self, bytes: &[u8]) {
+        for record in records(bytes).flatten().take_while(|_| self.keeps_records) {
             let mut line = String::new();
             print_record(self.config.partition_id, &record, &mut line)
                 .expect("a value that the engine wrote");
@@ -321,6 +352,17 @@ impl Harness {
             self.keys.entry(kind_of(&json)).or_default().push(json["key"].as_i64().expect("a key"));
             self.records.push(json);
         }
+    }
+
+    fn add_records(&mut self, bytes: &[u8], processed: Processed) {
+        let mut position = processed.first_position + processed.skipped_positions();
+        for record in records(bytes) {
+            let record = record.expect("a record that the engine wrote");
+            assert_eq!(record.header.position, position, "positions are contiguous");
+            assert_eq!(record.header.timestamp, processed.timestamp);
+            position += 1;
+        }
+        self.push_records(bytes);
         assert_eq!(processed.last_position, position - 1);
         assert_eq!(self.engine.next_position(), position);
     }

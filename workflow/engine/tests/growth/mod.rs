@@ -5,7 +5,6 @@ pub mod network;
 
 use serde_json::json;
 use tidemill_base::ids::PartitionId;
-use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_record::TopicStage;
 
@@ -156,39 +155,28 @@ fn a_late_announcement_does_not_revive_a_cancelled_growth() {
 }
 
 #[test]
-fn global_listeners_reach_other_topics_with_the_formats_of_release_0_4() {
-    for (level, receivers) in [(Level::RELEASE_0_3, vec![]), (Level::RELEASE_0_4, vec![2, 3, 4])] {
-        let mut catalog =
-            Harness::with(EngineConfig { level: AgreedLevel::new(level), ..EngineConfig::single() });
-        let topic = |name, count| json!({"name": name, "partitionCount": count, "replicationFactor": 1});
-        catalog.command("TOPIC", "CREATE", -1, &topic("old", 2));
-        catalog.command(
-            "GLOBAL_LISTENER",
-            "CREATE",
-            -1,
-            &json!({"id": "l", "type": "t", "eventTypes": ["all"]}),
-        );
-        catalog.command("TOPIC", "CREATE", -1, &topic("new", 1));
-        // The topics are unavailable, and a new leader repeats the commands.
-        catalog.sent.clear();
-        catalog.engine = catalog.replayed();
-        catalog.now_ms += 60_000;
-        catalog.run(Cause::Due);
-        let sent = std::mem::take(&mut catalog.sent);
-        assert_eq!(Vec::from_iter(sent.iter().map(|(to, _)| *to as u32)), receivers);
-        for (to, record) in sent {
-            let mut partition = Harness::with(EngineConfig::in_topic(
-                PartitionId::of(to as u32),
-                PartitionId::of(to as u32),
-                1,
-            ));
-            partition.receive(&record);
-            assert_eq!(partition.engine.state().stored_global_listeners().listeners.len(), 1);
-            catalog.receive(&partition.sent.pop().unwrap().1);
-        }
-        assert!(catalog.engine.state().distributions.is_empty());
-        catalog.check_replay();
+fn global_listeners_reach_other_topics() {
+    let mut catalog = Harness::with(EngineConfig::single());
+    let topic = |name, count| json!({"name": name, "partitionCount": count, "replicationFactor": 1});
+    catalog.command("TOPIC", "CREATE", -1, &topic("old", 2));
+    catalog.command("GLOBAL_LISTENER", "CREATE", -1, &json!({"id": "l", "type": "t", "eventTypes": ["all"]}));
+    catalog.command("TOPIC", "CREATE", -1, &topic("new", 1));
+    // The topics are unavailable, and a new leader repeats the commands.
+    catalog.sent.clear();
+    catalog.engine = catalog.replayed();
+    catalog.now_ms += 60_000;
+    catalog.run(Cause::Due);
+    let sent = std::mem::take(&mut catalog.sent);
+    assert_eq!(Vec::from_iter(sent.iter().map(|(to, _)| *to as u32)), [2, 3, 4]);
+    for (to, record) in sent {
+        let mut partition =
+            Harness::with(EngineConfig::in_topic(PartitionId::of(to as u32), PartitionId::of(to as u32), 1));
+        partition.receive(&record);
+        assert_eq!(partition.engine.state().stored_global_listeners().listeners.len(), 1);
+        catalog.receive(&partition.sent.pop().unwrap().1);
     }
+    assert!(catalog.engine.state().distributions.is_empty());
+    catalog.check_replay();
 }
 
 #[test]

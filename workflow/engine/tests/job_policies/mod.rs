@@ -5,8 +5,6 @@ mod retries;
 mod sharing;
 
 use serde_json::{Value, json};
-use tidemill_base::level::{AgreedLevel, Level};
-use tidemill_engine::EngineConfig;
 use tidemill_record::RejectionType;
 use tidemill_record::frame::{QueryFrame, StreamOpenFrame};
 
@@ -350,20 +348,21 @@ fn a_key_that_cannot_be_evaluated_holds_its_job() {
 
 #[test]
 fn the_limits_of_release_0_4_work_until_they_are_replaced_and_keep_their_quota() {
-    let level = AgreedLevel::new(Level::RELEASE_0_4);
-    let mut topic =
-        Topic(Cluster::configured(2, 1, |config| EngineConfig { level: level.clone(), ..config }));
-    topic.0.partitions[0].deploy_bytes(&[one_task("p")]);
-    topic.run(0);
-    topic.set("concurrency=3 rate=5/24h burst=5 key==customer keyRate=2/24h keyBurst=2");
-    (0..12).for_each(|number| _ = topic.create(number % 2, json!({"customer": number / 4})));
-    topic.create(0, json!({"customer": []}));
-    assert_eq!(topic.0.partitions[0].keys_of("INCIDENT", "CREATED").len(), 1);
-    let running = topic.activate();
+    // With `concurrency=3 rate=5/24h burst=5 key==customer keyRate=2/24h keyBurst=2`, it has activated three of twelve jobs.
+    let mut topic = Topic(Cluster::configured(2, 1, |config| config));
+    topic.0.partitions[0].load(include_bytes!("../logs/0.4-limits-1.bin"));
+    topic.0.partitions[1].load(include_bytes!("../logs/0.4-limits-2.bin"));
+    let records = topic
+        .0
+        .partitions
+        .iter()
+        .flat_map(|it| &it.records)
+        .filter(|it| it["valueType"] == "JOB_BATCH" && it["intent"] == "ACTIVATED");
+    let running = Vec::from_iter(
+        records.flat_map(|it| it["value"]["jobKeys"].as_array().unwrap()).map(|it| it.as_i64().unwrap()),
+    );
     assert_eq!(running.len(), 3);
-    topic.run(0);
     assert!(topic.0.partitions[0].engine.state().permit_lenders.is_empty());
-    level.raise(Level::RELEASE_0_5);
     for job in running {
         topic.of_key(job).complete(job, json!({}));
     }
@@ -625,13 +624,6 @@ fn invalid_policies_are_refused_by_name() {
     harness.command("JOB_POLICY", "SET", -1, &policy(2, "concurrency=1"));
     assert_eq!(harness.answers.last().unwrap().rejection_type, RejectionType::NotFound);
     assert!(harness.engine.state().metadata.is_empty() && harness.engine.state().job_policies.is_empty());
-
-    let mut older =
-        Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_3), ..EngineConfig::single() });
-    assert!(
-        rejection(&older.command("JOB_POLICY", "SET", -1, &policy(1, "concurrency=1")))
-            .contains("upgrade --finish")
-    );
 }
 
 #[test]

@@ -88,37 +88,9 @@ pub fn parse(kind: TimerKind, text: &str) -> Result<Timer, PropertyError> {
     }
 }
 
-/// Whether release 0.4 also parses this valid text.
-pub fn is_known_to_release_0_4(kind: TimerKind, text: &str) -> bool {
-    let is_upper_case = |text: &str| !text.bytes().any(|byte| byte.is_ascii_lowercase());
-    match kind {
-        TimerKind::Duration => is_upper_case(text) && !text.contains('/'),
-        TimerKind::Cycle if text.trim().starts_with('R') => {
-            text.rsplit('/').next().is_some_and(is_upper_case) && !text.contains("//")
-        }
-        TimerKind::Date | TimerKind::Cycle => true,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn new_syntax_is_recognized() {
-        for (kind, text, is_known) in [
-            (TimerKind::Duration, "PT30S", true),
-            (TimerKind::Duration, "PT30s", false),
-            (TimerKind::Duration, "2030-01-01T00:00Z/PT1H", false),
-            (TimerKind::Cycle, "R/2030-01-01T00:00+01:00[Europe/Berlin]/P1D", true),
-            (TimerKind::Cycle, "R/p1D", false),
-            (TimerKind::Cycle, "R//P1D", false),
-            (TimerKind::Cycle, "0 0/5 * * * mon", true),
-        ] {
-            assert!(parse(kind, text).is_ok(), "{text}");
-            assert_eq!(is_known_to_release_0_4(kind, text), is_known, "{text}");
-        }
-    }
 
     /// The next due time is later than any start time, also beyond the range of the calendar.
     #[test]

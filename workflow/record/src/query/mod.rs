@@ -102,8 +102,6 @@ queries! {
 
     /// The key of the latest process definition with a version tag.
     "tagged": FindTaggedProcess<'a> { process_id: &'a str, tag: &'a str } -> i64;
-    /// Whether a process definition has running instances on this partition.
-    "running": HasInstances { definition_key: i64 } -> Running;
     /// The kind of a resource that is deployed or draining on this partition.
     "resource-kind": GetResourceKind { key: i64 } -> ResourceKind;
     /// An RPA script or generic resource, as a printed `ResourceValue`. Paged by the offset in its content.

@@ -101,7 +101,6 @@ responses! {
         job_key: i64,
     }
     AwaitedInstance { is_running: bool, process_instance_key: i64 }
-    Running { has_instances: bool }
     Awaited { is_awaited: bool }
     Known { is_known: bool }
     Receivers { is_taken: bool, has_others: bool }

@@ -107,7 +107,7 @@ pub use topic::TopicValue;
 pub use user_task::UserTaskValue;
 pub use variable::{VariableDocumentValue, VariableItemValue, VariableValue};
 
-use crate::{Input, KeyForm, Level, Malformed, Out, is_key_name, key_text};
+use crate::{Input, KeyForm, Malformed, Out, is_key_name, key_text};
 
 /// The value of a record, which borrows from its encoding.
 pub trait Value<'a>: Copy + Default {
@@ -120,10 +120,6 @@ pub trait Value<'a>: Copy + Default {
     /// # Errors
     /// [`Malformed`] for an invalid encoding. Fields that are missing at the end get their defaults.
     fn take(bytes: &'a [u8]) -> Result<Self, Malformed>;
-    /// The level whose releases know all fields that are set. Earlier ones ignore the others.
-    fn level(&self) -> Level {
-        Level::RELEASE_0_1
-    }
     /// Appends the JSON object that exporters print.
     fn print(&self, out: &mut String);
     /// Like [`Self::print`], with keys in the given form. Rows of tables always print keys as numbers.
@@ -217,14 +213,6 @@ macro_rules! record_value {
                 Ok(Self { $($field: $crate::value::take_or::<$type>(&mut input, $default)?),+ })
             }
 
-            fn level(&self) -> $crate::Level {
-                let mut level = $crate::Level::RELEASE_0_1;
-                $(if $crate::record_value!(@set $mark self $field) {
-                    level = level.max($crate::record_value!(@level $mark));
-                })+
-                level
-            }
-
             fn print(&self, out: &mut String) {
                 $crate::value::Value::print_keys(self, $crate::KeyForm::Numbers, out);
             }
@@ -290,11 +278,6 @@ macro_rules! record_value {
     (@put hidden_0_4 $optional:ident) => { $crate::record_value!(@put since_0_3 $optional) };
     (@put hidden_0_5 $optional:ident) => { $crate::record_value!(@put since_0_3 $optional) };
     (@put $mark:ident $optional:ident) => {{ $optional.next_field(); true }};
-    (@level since_0_3) => { $crate::Level::RELEASE_0_3 };
-    (@level since_0_4) => { $crate::Level::RELEASE_0_4 };
-    (@level hidden_0_4) => { $crate::Level::RELEASE_0_4 };
-    (@level hidden_0_5) => { $crate::Level::RELEASE_0_5 };
-    (@level $mark:ident) => { $crate::Level::RELEASE_0_2 };
 }
 pub use record_value;
 

@@ -69,11 +69,6 @@ pub trait Command: std::fmt::Debug + Send + Sync + 'static {
     /// Adds details to the request's audit entry.
     fn describe(&self, _target: &mut AuditTarget) {}
 
-    /// The key of the resource that the request deletes, if it deletes one.
-    fn deleted_resource(&self) -> Option<i64> {
-        None
-    }
-
     /// Whether the response comes only when a process instance completes.
     fn awaits_result(&self) -> bool {
         false

@@ -84,10 +84,6 @@ impl Command for DeleteResource {
     fn topic_key(&self) -> i64 {
         self.resource_key
     }
-
-    fn deleted_resource(&self) -> Option<i64> {
-        Some(self.resource_key)
-    }
 }
 
 /// Deletes an ended process instance, an evaluation of a decision, or a resource from the history.

@@ -1,7 +1,6 @@
 //! Commands for user tasks.
 
 use crate::auth::{AuditTarget, Principal};
-use tidemill_core::level::Capability;
 use tidemill_identity::audit::EntityType;
 use tidemill_identity::{Caller, IdPatterns, Permission};
 use tidemill_record::task_pattern::{Relation, TaskPattern};
@@ -88,14 +87,7 @@ impl TaskCaller {
             UserTaskStep::Assign(_) | UserTaskStep::Claim(_) => Permission::TaskClaim,
         };
         let tenant = crate::topics::of_key(principal, task).map(|topic| topic.tenant).unwrap_or_default();
-        let sender =
-            Self::with_permission(principal.caller(), permission, &tenant).expect("the route requires it");
-        // Release 0.3 ignores these fields. Unless the gateway's check of the process suffices, the command is refused.
-        let UserTaskValue { permitted, claimable, .. } = sender.command();
-        let is_omitted = !crate::topics::agreed_level().has(Capability::TaskPermissions)
-            && permitted.iter().all(|it| TaskPattern::parse(it).relation.is_none())
-            && claimable.iter().all(|it| permitted.iter().any(|other| other == it));
-        if is_omitted { Self::default() } else { sender }
+        Self::with_permission(principal.caller(), permission, &tenant).expect("the route requires it")
     }
 
     /// A caller with the patterns of one task permission; `None` if it has that permission for no task.

@@ -240,7 +240,6 @@ impl GroupState {
         capacity: usize,
         required: &BTreeSet<PartitionId>,
         skipped: &BTreeSet<PartitionId>,
-        is_concurrent: bool,
         now_ms: u64,
     ) -> (Vec<Claim>, bool) {
         let start = self.next_index.min(self.partitions.len());
@@ -249,7 +248,7 @@ impl GroupState {
         let is_hinted = |hints: &Hints| hints.is_ready(now_ms) && !skipped.contains(&hints.partition);
         let others = order.clone().filter(|(_, it)| required.contains(&it.partition) && !is_hinted(it));
         let mut candidates = order.filter(|(_, it)| is_hinted(it)).chain(others).peekable();
-        let fitting = (CONCURRENT_BYTES_MAX / 2).checked_div(self.job_bytes).filter(|_| is_concurrent);
+        let fitting = (CONCURRENT_BYTES_MAX / 2).checked_div(self.job_bytes);
         let total = fitting.unwrap_or(0).clamp(1, capacity);
         let (mut claims, mut left) = (Vec::new(), total);
         while let Some((index, hints)) =

@@ -7,12 +7,11 @@ use crate::auth::Principal;
 use crate::tenant::public_id;
 use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::{Capability, Level};
 use tidemill_record::frame::{CommandFrame, FrameKind, QueryFrame, encoded};
 use tidemill_record::query::{ListIdentityRows, Request};
 use tidemill_record::value::JobValue;
 use tidemill_record::value::Value;
-use tidemill_record::{JobIntent, ValueType, level_of_value, partition_of_key};
+use tidemill_record::{JobIntent, ValueType, partition_of_key};
 
 use super::claims::OpenClaim;
 use super::open_requests::{OpenRequest, Outcome};
@@ -43,16 +42,12 @@ impl PendingRequests {
         };
         attempt.topic = Some(topic);
         self.clear_scratch(topic);
-        // Instrumented clients send a trace context with every request, so an unfinished upgrade must not refuse it.
-        self.scratch.trace =
-            context.options.trace.filter(|_| self.config.topics.level().has(Capability::TraceContext));
-        if let Some(caller) =
-            context.principal.caller().filter(|_| self.agreed_level().has(Capability::TaskPermissions))
-        {
+        self.scratch.trace = context.options.trace;
+        if let Some(caller) = context.principal.caller() {
             self.scratch.caller.push_str(&caller.name);
         }
         if context.options.idempotency_key != Default::default() {
-            self.set_idempotency_key(&context.options)?;
+            self.set_idempotency_key(&context.options);
         }
         self.scratch.redirected_to = attempt.moved_to;
         let mut header = command.encode(&mut self.scratch)?;
@@ -64,7 +59,6 @@ impl PendingRequests {
         {
             header.route = Route::Partition(self.topic(topic).topic.business_id_partition(hash));
         }
-        self.check_level(&header)?;
         attempt.is_creation = header.value_type == ValueType::ProcessInstanceCreation;
         let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);
         attempt.is_pinned |= !matches!(header.route, Route::Anywhere | Route::BusinessId(_));
@@ -96,34 +90,10 @@ impl PendingRequests {
         }
     }
 
-    /// Release 0.3 ignores the key, and 0.4 does for events. A client that sends it keeps working during an upgrade.
-    fn set_idempotency_key(&mut self, options: &CallOptions) -> Result<(), ApiError> {
-        if !self.agreed_level().has(Capability::EventIdempotency) {
-            // A broker that has just joined does not know the cluster's level yet.
-            self.require_catalog()?;
-        }
-        if self.agreed_level().has(Capability::IdempotencyKeys) {
-            self.scratch.idempotency_key.clone_from(&options.idempotency_key);
-        }
-        if self.agreed_level().has(Capability::EventIdempotency) {
-            self.scratch.event_key = options.idempotency_key.lenient_text();
-            self.scratch.digest.push_str(options.idempotency_digest.as_deref().unwrap_or_default());
-        }
-        Ok(())
-    }
-
-    /// Refuses a command that the leader of its partition may not understand, because it may run an earlier release.
-    fn check_level(&self, header: &Header) -> Result<(), ApiError> {
-        let agreed = self.config.topics.level();
-        if agreed < Level::LATEST && level_of_value(header.value_type, &self.scratch.value) > agreed {
-            return Err(error::upgrade_unfinished());
-        }
-        Ok(())
-    }
-
-    /// The formats that all brokers of the cluster can read.
-    pub(crate) fn agreed_level(&self) -> Level {
-        self.config.topics.level()
+    fn set_idempotency_key(&mut self, options: &CallOptions) {
+        self.scratch.idempotency_key.clone_from(&options.idempotency_key);
+        self.scratch.event_key = options.idempotency_key.lenient_text();
+        self.scratch.digest.push_str(options.idempotency_digest.as_deref().unwrap_or_default());
     }
 
     pub(crate) fn may_have_host_limits(&self) -> bool {
@@ -313,13 +283,8 @@ impl PendingRequests {
         for pattern in filter.process_ids.iter().flat_map(|patterns| patterns.iter()) {
             self.scratch.process_ids.push(&pattern.as_str());
         }
-        // The command is logged, and after a rollback release 0.1 could not read a cursor.
-        if self.config.topics.level().has(Capability::JobCursors) {
-            (self.scratch.from_key, self.scratch.from_priority) = cursor;
-        }
-        let header = request.encode(&mut self.scratch)?;
-        self.check_level(&header)?;
-        Ok(header)
+        (self.scratch.from_key, self.scratch.from_priority) = cursor;
+        request.encode(&mut self.scratch)
     }
 
     /// Queries a partition's state.

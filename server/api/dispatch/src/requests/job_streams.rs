@@ -50,10 +50,6 @@ impl PendingRequests {
             with_lease: request.with_lease,
             ..StreamOpenFrame::default()
         };
-        if frame.level() > self.config.topics.level() {
-            self.close_stream(id);
-            return Err(error::upgrade_unfinished());
-        }
         let topic = &self.topics.list[place].topic;
         let frame = StreamOpenFrame {
             first_partition: topic.first_partition as i32,

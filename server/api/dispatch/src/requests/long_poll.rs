@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_identity::IdPatterns;
 use tidemill_record::value::JobBatchValue;
 use tokio::sync::oneshot;
@@ -193,10 +192,8 @@ impl LongPoll {
         } else {
             &BTreeSet::new()
         };
-        // Earlier releases cannot limit a response to its share.
-        let is_concurrent = requests.level().has(Capability::ConcurrentPolls);
         let claims;
-        (claims, self.has_more) = group.claim(self.capacity, &self.required, skipped, is_concurrent, now_ms);
+        (claims, self.has_more) = group.claim(self.capacity, &self.required, skipped, now_ms);
         drop(group);
         let has_claims = !claims.is_empty();
         claims.into_iter().for_each(|claim| self.send(claim, FIRST_JOB, requests, now_ms));

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::ErrorCode;
-use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::ring::{Consumer, ring};
 use tidemill_core::wake::waker;
 use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, PushFrame, RefusalFrame, encoded};
@@ -97,32 +96,10 @@ fn answer_batch(requests: &mut PendingRequests, request_id: i64, keys: &[i64]) {
 
 const YIELD: i32 = tidemill_record::JobIntent::Yield as i32;
 
-/// A leader of release 0.1 would create the instance without its tags.
 fn claim() -> claims::OpenClaim {
     let partition = PartitionId::FIRST;
     let group = JobAvailability::default().group(partition, "t", JobFilter::default());
     claims::OpenClaim { group, claim: availability::Claim { partition, count: 1, share_bytes: 0, added: 0 } }
-}
-
-#[test]
-fn commands_unknown_to_an_earlier_release_are_not_sent() {
-    let level = AgreedLevel::new(Level::RELEASE_0_1);
-    let topics = TopicDirectory::new(tidemill_cluster::Topic::default_one(1, 1)).with_level(level.clone());
-    let (mut requests, mut ends) = requests_of(&[&[1]], topics);
-    let request = CreateProcessInstance {
-        bpmn_process_id: "order".to_owned(),
-        version: -1,
-        tags: vec!["urgent".to_owned()],
-        ..Default::default()
-    };
-    let refused =
-        requests.send(&request, &RequestContext::unrestricted(), &mut Attempt::default(), 0).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::FailedPrecondition);
-    assert!(refused.message.as_str().contains("tidemill cluster upgrade --finish"), "{refused}");
-    assert!(sent(&mut ends[0]).is_empty());
-    level.raise(Level::LATEST);
-    requests.send(&request, &RequestContext::unrestricted(), &mut Attempt::default(), 0).unwrap();
-    assert_eq!(sent(&mut ends[0]).len(), 1);
 }
 
 #[test]

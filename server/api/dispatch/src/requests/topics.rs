@@ -179,11 +179,6 @@ impl PendingRequests {
         &self.topics.list[index]
     }
 
-    /// The formats that all brokers can read.
-    pub(crate) fn level(&self) -> tidemill_core::level::Level {
-        self.config.topics.level()
-    }
-
     /// All topics, after a refresh.
     pub(crate) fn topics(&mut self) -> impl Iterator<Item = &Topic> {
         self.refresh_topics();

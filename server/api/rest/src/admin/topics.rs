@@ -6,7 +6,6 @@ use axum::Json;
 use tidemill_api::operations::{TopicDeletion, TopicList, TopicSummary};
 use tidemill_cluster::{DEFAULT_TOPIC, Policy, Topic};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
@@ -106,9 +105,7 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult<Js
         }
     }
     // The catalog has sent them already, but before the partitions existed, and it repeats that only after some seconds.
-    if topics::agreed_level().has(Capability::ClusterVariables) {
-        call(CopyClusterVariables(topic.first()), &context).await?;
-    }
+    call(CopyClusterVariables(topic.first()), &context).await?;
     if let Err(error) = global_listeners::await_copy(&topic).await {
         let text = format!(
             "topic '{name}' was created, but does not have the global task listeners yet; create it again: {error}"
@@ -135,9 +132,6 @@ async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult<Js
     };
     if name == DEFAULT_TOPIC {
         return refuse("it stores the list of topics and brokers");
-    }
-    if !topics::agreed_level().has(Capability::TopicChanges) {
-        return refuse("this needs the formats of release 0.3; run `tidemill cluster upgrade --finish`");
     }
     let contents = count_contents(&principal, &topic).await;
     match &contents {

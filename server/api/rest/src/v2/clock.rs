@@ -7,7 +7,6 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use tidemill_core::level::{Capability, UPGRADE_UNFINISHED};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::SetClock;
 use tidemill_dispatch::tenant::Tenants;
@@ -80,9 +79,6 @@ async fn reset(State(state): AppState, Context(context): Context) -> ApiResult<D
 
 /// Resets the clock of every topic. This repairs a clock error, so it needs no controlled clock.
 async fn rewind(Context(mut context): Context) -> ApiResult<Done> {
-    if !topics::agreed_level().has(Capability::ClockRepair) {
-        return Err(Problem::new(409, "INVALID_STATE", UPGRADE_UNFINISHED));
-    }
     topics::require_catalog()?;
     for topic in topics::visible(&context.principal) {
         context.options.topic = Some(topic.name);

@@ -12,11 +12,10 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tidemill_core::level::Capability;
 use tidemill_dispatch::commands::ActivateJobs;
 use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::job_headers_text;
-use tidemill_dispatch::{CollectedJobs, JobPoll, topics};
+use tidemill_dispatch::{CollectedJobs, JobPoll};
 use tidemill_record::value::JobValue;
 use tokio::time::{Sleep, sleep};
 use utoipa::ToSchema;
@@ -204,7 +203,7 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob<'_>> {
         listener_event_type: job.job_listener_event_type.name(),
         user_task: ListenerTask::of(&job).map(UserTask::from),
         tags: job.tags.iter().collect(),
-        root_process_instance_key: root_of(&job).map(Key),
+        root_process_instance_key: Some(Key(root_of(&job))),
         physical_tenant_id: "default",
         business_id: Some(job.business_id).filter(|text| !text.is_empty()),
         priority: job.priority,
@@ -213,12 +212,11 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob<'_>> {
     })
 }
 
-/// The engine names the root only for jobs of called instances. Before release 0.4 it never does, so the root is unknown
-/// until the upgrade is finished.
-fn root_of(job: &JobValue<'_>) -> Option<i64> {
+/// The engine names the root only for jobs of called instances.
+fn root_of(job: &JobValue<'_>) -> i64 {
     match job.root_process_instance_key {
-        -1 => (topics::agreed_level().has(Capability::JobRoots)).then_some(job.process_instance_key),
-        root => Some(root),
+        -1 => job.process_instance_key,
+        root => root,
     }
 }
 

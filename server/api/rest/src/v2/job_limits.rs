@@ -7,7 +7,6 @@ use axum::extract::Path;
 use tidemill_api::workflow::{JobLimit, JobLimitList, JobPolicySettings, LimitedJobType, LimitedJobs};
 use tidemill_cluster::Topic;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Capability;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::PolicyChange;
 use tidemill_dispatch::error::excerpt;
@@ -73,9 +72,6 @@ async fn count_jobs(
 
 /// All limits, or the one with a name.
 async fn read(context: &RequestContext, only: Option<&str>) -> ApiResult<Vec<JobLimit>> {
-    if !topics::agreed_level().has(Capability::SharedLimits) {
-        return Ok(Vec::new());
-    }
     let mut limits = query(&context.principal, PartitionId::CATALOG, &ListNamedLimits {})
         .await?
         .parse()?
@@ -123,13 +119,6 @@ fn require_all_tenants(context: &RequestContext) -> ApiResult<()> {
 async fn change(context: &RequestContext, name: String, change: PolicyChange) -> ApiResult<Json<JobLimit>> {
     require_all_tenants(context)?;
     context.principal.audit(|target| target.name = Some(format!("job limit {}", excerpt(&name))));
-    if !topics::agreed_level().has(Capability::SharedLimits) {
-        return Err(Problem::new(
-            409,
-            "INVALID_STATE",
-            "Named job limits need a finished upgrade; run `tidemill cluster upgrade --finish`",
-        ));
-    }
     let Applied { settings, pending, .. } = apply(context, None, &name, change).await?;
     // The change has succeeded, even if its jobs cannot be counted.
     let current = read(context, Some(&name)).await.ok().and_then(|mut items| items.pop());

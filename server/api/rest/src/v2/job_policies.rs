@@ -12,7 +12,6 @@ use serde_json::value::to_raw_value;
 use tidemill_api::workflow::{JobCounts, JobPolicy, JobPolicyList, JobPolicySettings};
 use tidemill_cluster::Topic;
 use tidemill_core::ids::{Key, PartitionId};
-use tidemill_core::level::Capability;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{ChangeJobPolicy, PolicyChange};
 use tidemill_dispatch::error::excerpt;
@@ -163,12 +162,6 @@ pub(super) async fn apply(
         tokio::time::sleep(PROGRESS_INTERVAL).await;
         unavailable = Survey::of(context, unavailable.into_iter()).await.unavailable();
     }
-    if !topics::agreed_level().has(Capability::SharedLimits)
-        && let Some(partition) = std::mem::take(&mut unavailable).first().filter(|_| !is_safe)
-    {
-        let detail = format!("Partition {partition} is unavailable. Nothing was changed");
-        return Err(Problem::new(409, "INVALID_STATE", detail));
-    }
     let (first_partition, job_type) = (topic.map(Topic::first), name.to_owned());
     let event = call(
         ChangeJobPolicy { first_partition, job_type, change, unavailable: unavailable.clone() },
@@ -246,7 +239,7 @@ async fn announce(Context(context): Context, Body(limits): Body<ConnectorLimits>
     let settings = vec![("hostConcurrency".to_owned(), limits.host_concurrency.to_string())];
     match change(&context, REST_JOB_TYPE.to_owned(), PolicyChange::Announce(settings)).await {
         // After a refusal, the connector would call the hosts of named limits without them.
-        Err(problem) if problem.status == 409 && topics::agreed_level().has(Capability::SharedLimits) => {
+        Err(problem) if problem.status == 409 => {
             let named =
                 query(&context.principal, PartitionId::CATALOG, &ListNamedLimits {}).await?.parse()?;
             let has_hosts = named.into_iter().flatten().any(|limit| limit.settings.contains_key("hosts"));

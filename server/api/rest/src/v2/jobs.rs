@@ -1,13 +1,12 @@
 //! Completes, fails and updates jobs.
 
 use serde::Deserialize;
-use tidemill_core::level::Capability;
 use tidemill_dispatch::auth::declare::*;
+use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
     self, CompleteJob, FailJob, JobChanges, ReturnJob, ThrowError, UpdateJob, UpdateJobRetries,
     UpdateJobTimeout, UserTaskChanges,
 };
-use tidemill_dispatch::{call, topics};
 use utoipa::ToSchema;
 
 use super::Done;
@@ -249,14 +248,6 @@ async fn give_back(
     let host_key = request.host_key.map_or(Ok(0), |text| text.parse()).ok().filter(|_| request.deadline >= 0);
     let host_key =
         host_key.ok_or_else(|| Problem::invalid("deadline and hostKey must be those of an activation"))?;
-    // A leader of release 0.4 would not respond.
-    if !topics::agreed_level().has(Capability::SharedLimits) {
-        return Err(Problem::new(
-            409,
-            "INVALID_STATE",
-            "Returning jobs needs a finished upgrade; run `tidemill cluster upgrade --finish`",
-        ));
-    }
     call(ReturnJob { job_key, deadline: request.deadline, host_key }, &context).await?;
     Ok(Done)
 }

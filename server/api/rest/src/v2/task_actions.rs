@@ -31,7 +31,6 @@ const ASSIGNEE_COUNT_MAX: usize = 100;
 #[serde(rename_all = "camelCase")]
 struct Task {
     state: String,
-    /// Brokers of release 0.4 do not send it.
     #[serde(default)]
     is_suspended: bool,
     #[serde(flatten)]

@@ -122,7 +122,7 @@ pub(super) async fn referenced_hash(
     task: i64,
     id: &str,
 ) -> ApiResult<String> {
-    // A broker of release 0.4 has no submissions. Any other error also occurs in the search below.
+    // An error also occurs in the search below.
     let request = Request::parse("GET", &format!("user-tasks/{task}/submission"), "", b"")?;
     if let Ok(Response::Json(submission)) = look_up(state, context, request).await
         && let Some(hash) = serde_json::from_str(submission.get()).ok().and_then(|it| hash_in(&it, id))

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{AccessError, ClaimRule, Document, UserEntry, read_users_file};
 use crate::limits::{ACCESS_ENTRY_COUNT_MAX, IDENTITY_NAME_CHARS_MAX};
 use crate::password::PasswordHash;
-use crate::role::{BuiltInRole, CLERK, ROLES, built_in, is_reserved};
+use crate::role::{BuiltInRole, ROLES, built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
 use crate::{Caller, CallerKind, EffectivePermissions, Permission, TenantScope};
 
@@ -153,15 +153,6 @@ impl Directory {
     /// The built-in roles that no custom role replaces.
     pub fn built_in_roles(&self) -> impl Iterator<Item = &'static BuiltInRole> {
         ROLES.iter().filter(|role| !self.roles.contains_key(role.name))
-    }
-
-    /// Whether it has roles or permissions that release 0.3 does not know.
-    pub(crate) fn uses_narrow_permissions(&self) -> bool {
-        let Document { users, groups, claims, .. } = &self.file;
-        let lists = users.values().map(|it| &it.roles).chain(groups.values().map(|it| &it.roles));
-        let has_clerks = lists.chain(claims.iter().map(|it| &it.roles)).flatten().any(|role| role == CLERK);
-        (has_clerks && !self.roles.contains_key(CLERK))
-            || self.roles.values().any(|role| role.permissions().iter().any(|it| it.parent().is_some()))
     }
 
     /// The custom roles.

@@ -78,11 +78,8 @@ pub enum AccessError {
     /// The change had to wait for too long.
     #[error("{0}; try again later")]
     Busy(&'static str),
-    /// Each broker of the cluster still has its own users.
-    #[error(
-        "Each broker reads its own users file until the upgrade is finished. Run `tidemill cluster upgrade --finish`, \
-         or change the file and copy it to every broker"
-    )]
+    /// The broker has peers, but no connection to their store.
+    #[error("This broker cannot change the users of its cluster")]
     NotReplicated,
     /// The cluster's store failed.
     #[error(transparent)]

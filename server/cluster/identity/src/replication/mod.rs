@@ -23,7 +23,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tidemill_core::level::UPGRADE_UNFINISHED;
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::access::Directory;
@@ -109,17 +108,6 @@ fn edited_rows(
     Ok(revocation::with_entries(&before, editor.validate()?.file()))
 }
 
-/// Refuses a directory that release 0.3 could not read while a rollback is possible.
-fn check_upgrade(
-    store: &dyn Store,
-    directory: impl FnOnce() -> Option<Arc<Directory>>,
-) -> Result<(), StoreError> {
-    match !store.knows_narrow_permissions() && directory().is_some_and(|it| it.uses_narrow_permissions()) {
-        true => Err(StoreError::Rejected(UPGRADE_UNFINISHED.to_owned())),
-        false => Ok(()),
-    }
-}
-
 impl Replicator {
     pub(crate) fn new(store: Arc<dyn Store>, sources: Arc<Sources>, executor: Executor) -> Self {
         Self {
@@ -145,12 +133,12 @@ impl Replicator {
 
     /// Whether the store is expected to respond.
     pub(crate) fn is_available(&self) -> bool {
-        self.store.is_enabled() && self.status.borrow().is_available
+        self.status.borrow().is_available
     }
 
     /// Whether the directory is still the one from before the start, which may be outdated.
     pub(crate) fn is_starting(&self) -> bool {
-        self.status.borrow().poll == 0 && self.store.is_enabled()
+        self.status.borrow().poll == 0
     }
 
     /// Waits for a poll that starts after this call, unless the store is unavailable. Concurrent callers share it.
@@ -175,7 +163,7 @@ impl Replicator {
 
     async fn poll_forever(&self) {
         loop {
-            if self.store.is_enabled() {
+            {
                 let _exclusive = self.exclusive.lock().await;
                 if let Err(error) = self.synchronize().await {
                     tracing::debug!("cannot synchronize users and roles: {error}");
@@ -287,9 +275,6 @@ impl Replicator {
         (writes, result): (Vec<Write>, Snapshot),
         merged_file: Option<Arc<Entries>>,
     ) -> Result<(), StoreError> {
-        check_upgrade(&*self.store, || {
-            result.parse().and_then(|rows| Directory::of(document_of(&rows)?)).ok().map(Arc::new)
-        })?;
         for write in writes {
             self.store.write(write).await?;
         }
@@ -344,15 +329,10 @@ impl Replicator {
     /// Makes the change in the users file if that is writable and complete, so that it stays complete for the commands
     /// and scripts that read it. Returns false otherwise.
     async fn try_change_file(&self, edit: Edit) -> Result<bool, AccessError> {
-        let store = self.store.clone();
-        let edit = move |file: &mut AccessFile| {
-            edit(file)?;
-            Ok(check_upgrade(&*store, || file.validate().ok())?)
-        };
         let change = move |sources: &Sources| {
             let is_mirrored =
                 sources.users_file().is_some_and(Path::exists) && sources.inputs().is_mirrored();
-            is_mirrored.then(|| sources.edit_file(&edit))
+            is_mirrored.then(|| sources.edit_file(&*edit))
         };
         match self.blocking(change).await {
             None | Some(Err(AccessError::File { .. })) => Ok(false),

@@ -52,14 +52,6 @@ pub struct Write {
 
 /// A linearizable store with compare-and-swap.
 pub trait Store: Send + Sync {
-    /// False until the upgrade from a release without replicated identity is finished.
-    fn is_enabled(&self) -> bool;
-
-    /// False while brokers of release 0.3 may read the directory.
-    fn knows_narrow_permissions(&self) -> bool {
-        true
-    }
-
     /// The effective value of the cluster's setting `default-tenant-fallback`, if it is known.
     fn has_tenant_fallback(&self) -> Option<bool> {
         None

@@ -289,8 +289,8 @@ async fn canceled(worker: &Worker, job: &Job) {
         sleep(CANCELLATION_CHECK_INTERVAL).await;
         match worker.context.broker.json(Method::GET, &path, None, None).await {
             Ok(false) => return,
-            // Its topic was deleted. A broker of release 0.4, which gives no host keys, lacks the route.
-            Err(BrokerError { status: Some(404), .. }) if job.host_key.is_some() => return,
+            // Its topic was deleted.
+            Err(BrokerError { status: Some(404), .. }) => return,
             _ => {}
         }
     }

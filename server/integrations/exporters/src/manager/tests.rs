@@ -4,28 +4,23 @@ use serde_json::json;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::peer_rpc::PeerRpcPort;
 use tidemill_cluster::{CatalogContents, Distribution, Metadata, PartitionMap, Peer};
-use tidemill_core::level::Level;
 use tidemill_net::gossip::{Member, MemberState};
 use tidemill_record::value::{MetadataValue, Value as _};
 
 use super::*;
-use crate::state::decode;
+use crate::state::{Item, decode};
 
 /// A broker of three that has finished the upgrade. Its commands for the metadata store are committed at once.
 fn start(broker: u32, directory: PathBuf) -> (Arc<Exporters>, PeerRpcPort) {
     let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), BrokerId(broker), 1);
     let (view, clock) = (Arc::new(ClusterView::new(String::new(), map)), Clock::system());
-    view.level().raise(Level::RELEASE_0_4);
-    view.catalog().confirm(true);
+    view.catalog().confirm();
     let shared = Arc::clone(&view);
     let commit = move |command: Vec<u8>| {
         let revision = shared.catalog().metadata_revision() as i64 + 1;
         let metadata =
             Metadata::new(revision, [MetadataValue { revision, ..MetadataValue::take(&command).unwrap() }]);
-        shared.catalog().learn_contents(
-            CatalogContents { metadata: Some(metadata), ..CatalogContents::default() },
-            false,
-        );
+        shared.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
     };
     let settings = Settings {
         directory,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
 use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
-use tidemill_core::level::Capability;
 use tidemill_core::task::{Next, Task};
 
 use tidemill_search::Value;
@@ -69,13 +68,9 @@ impl AuditReplication {
         Ok(replication)
     }
 
-    /// Fetches all new entries, and returns the brokers for which that has failed. Returns `None` until the upgrade to
-    /// release 0.3 is finished: an earlier one would list each copy of an entry.
-    pub fn catch_up(&self) -> Option<Vec<BrokerId>> {
+    /// Fetches all new entries, and returns the brokers for which that has failed.
+    pub fn catch_up(&self) -> Vec<BrokerId> {
         let view = &self.peers.view;
-        if !view.level().has(Capability::AuditReplication) {
-            return None;
-        }
         let _round = locked(&self.round);
         let deadline_ns = self.peers.deadline_ns();
         let mut pending: Vec<BrokerId> = view.map().placement().brokers_in_use(view.map().factors());
@@ -98,6 +93,6 @@ impl AuditReplication {
         }
         failed.extend(pending);
         failed.sort_unstable();
-        Some(failed)
+        failed
     }
 }

@@ -11,11 +11,10 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;
-use tidemill_core::level::Capability;
 use tidemill_record::KEY_PARTITION_SHIFT;
 
 use super::Store;
-use crate::archive::{DAY_MS, Summary, Values};
+use crate::archive::{Summary, Values};
 use crate::counts::Counts;
 use crate::database::{self, io_error};
 use crate::document::Document;
@@ -170,18 +169,8 @@ impl Store {
         Ok(())
     }
 
-    /// Removes the day files once release 0.2 cannot return, or when they have expired.
-    pub(super) fn remove_day_files(&self, oldest_ms: i64) -> io::Result<()> {
-        let is_finished =
-            self.history.cluster().is_some_and(|cluster| cluster.level().has(Capability::HistoryBackups));
-        for path in self.files.day_files()? {
-            let start = format!("{}T00:00:00Z", path.file_stem().unwrap_or_default().display());
-            if is_finished
-                || tidemill_search::parse_date(&start).is_some_and(|start_ms| start_ms + DAY_MS < oldest_ms)
-            {
-                database::remove(&path)?;
-            }
-        }
-        Ok(())
+    /// Removes the day files, which have been migrated.
+    pub(super) fn remove_day_files(&self) -> io::Result<()> {
+        self.files.day_files()?.iter().try_for_each(|path| database::remove(path))
     }
 }

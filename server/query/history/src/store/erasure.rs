@@ -232,6 +232,6 @@ impl Store {
         self.erasures.due_ns =
             self.now_ns() + (PAUSE_FACTOR * (self.now_ns() - pass.started_ns)).clamp(PAUSE_NS.0, PAUSE_NS.1);
         self.checkpoints.is_wanted = true;
-        self.remove_day_files(i64::MIN).map_err(io_error)
+        self.remove_day_files().map_err(io_error)
     }
 }

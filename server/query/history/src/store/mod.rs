@@ -27,7 +27,7 @@ use std::sync::{Arc, LazyLock};
 use tidemill_core::ErrorContext;
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::level::Level;
 use tidemill_pages::Database;
 use tidemill_record::value::{ClockValue, Value};
 use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
@@ -194,7 +194,7 @@ impl Store {
 
     /// Whether no broker can return to release 0.3, which would ignore saved instances and the items of lists.
     fn has_formats_of_0_4(&self) -> bool {
-        !self.is_legacy() || self.level().has(Capability::HistoryTail)
+        !self.is_legacy() || self.level() >= Level::of_release("0.4.0")
     }
 
     /// Converts an error. After corruption, the store checks its files when it is opened again. This includes the

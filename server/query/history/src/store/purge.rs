@@ -26,6 +26,6 @@ impl Store {
         definitions::clear(&self.definitions)?;
         self.clear_running(&["count", "deletion", "erased_resource"])?;
         self.expect_copy();
-        self.files.remove_damaged().and_then(|()| self.remove_day_files(i64::MIN)).map_err(io_error)
+        self.files.remove_damaged().and_then(|()| self.remove_day_files()).map_err(io_error)
     }
 }

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rusqlite::Result;
-use tidemill_core::level::Capability;
 use tidemill_pages::Snapshot;
 
 use super::marks::{LEGACY_VERSION, UNKNOWN, VERSION};
@@ -102,7 +101,7 @@ impl Store {
 
     /// Switches to the current formats once no broker can return to release 0.4.
     pub(super) fn upgrade_if_finished(&mut self) -> Result<()> {
-        if self.is_legacy() && self.level().has(Capability::HistorySegments) {
+        if self.is_legacy() && self.level() >= tidemill_core::level::Level::OLDEST {
             self.upgrade()
         } else {
             Ok(())

@@ -120,7 +120,7 @@ impl Store {
         }
         if self.folded_day.replace(now_ms / DAY_MS) != Some(now_ms / DAY_MS) {
             Counts::fold(&self.running, oldest_ms)?;
-            self.remove_day_files(oldest_ms).map_err(io_error)?;
+            self.remove_day_files().map_err(io_error)?;
         }
         Ok(())
     }

@@ -10,7 +10,6 @@ use std::thread::Builder;
 
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, Key, PartitionId};
-use tidemill_core::level::Capability;
 use tidemill_core::limits::BATCH_BYTES_MAX;
 
 use super::PeerClient;
@@ -199,8 +198,7 @@ impl<H: LocalHistory> HistorySearch<H> {
                 return qualify(self.local.lookup(lookup, &scope));
             }
             let message = HistoryRequest::new(request, &[partition], scope.visibility.as_ref());
-            let response = if request.is_by_key() && self.peers.view.level().has(Capability::HistorySegments)
-            {
+            let response = if request.is_by_key() {
                 self.peers.send(broker, &LookupRequest(message), deadline_ns)()
             } else {
                 self.peers.send(broker, &message, deadline_ns)()

@@ -13,7 +13,6 @@
 
 pub mod events;
 
-use tidemill_base::level::Capability;
 use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::message_pack::{Reader, Token};
 use tidemill_record::submission::KEY_REUSED;
@@ -56,7 +55,6 @@ pub fn check(
 ) -> Result<Option<NewKeys>, Rejected> {
     let (key, business_id) = (request.idempotency_key, request.business_id);
     let uses_business_id = !business_id.is_empty()
-        && context.level.has(Capability::IdempotencyKeys)
         && definition.is_some_and(|it| tidemill_model::idempotency::uses_business_id(&it.process));
     if key.is_empty() && !uses_business_id || !request.variables.is_well_formed() {
         return Ok(Some(NewKeys::default()));
@@ -227,7 +225,7 @@ pub fn store(context: &mut Context<'_, '_, '_>, keys: &NewKeys, created: &Reques
             fingerprint: keys.fingerprint,
             outcome: if is_awaited(context) { AwaitedOutcome::Running } else { AwaitedOutcome::NotAwaited },
             fetch_variables: created.fetch_variables,
-            is_held: is_business_id && context.level.has(Capability::EventIdempotency),
+            is_held: is_business_id,
             ..IdempotencyValue::default()
         };
         write_key(context, &key);

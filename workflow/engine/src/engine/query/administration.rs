@@ -37,9 +37,7 @@ impl Engine {
 
     pub(super) fn query_global_listeners(&self) -> GlobalListeners {
         GlobalListeners {
-            configured: printed(|out| {
-                global_listeners::configured(&self.config, self.config.level.get()).print(out)
-            }),
+            configured: printed(|out| global_listeners::configured(&self.config).print(out)),
             stored: printed(|out| self.state.stored_global_listeners().print(out)),
         }
     }

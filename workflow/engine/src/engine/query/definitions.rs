@@ -30,7 +30,7 @@ impl Engine {
 
     /// Whether there are jobs of a type, or a process or global listener that can create them.
     pub(super) fn query_job_type(&self, job_type: &str, from: i64) -> (Known, Option<i64>) {
-        let configured = global_listeners::configured(&self.config, self.config.level.get());
+        let configured = global_listeners::configured(&self.config);
         let mut listeners = configured.iter().chain(global_listeners::from_api(&self.state, configured));
         let mut is_known = listeners.any(|listener| listener.job_type == job_type)
             || self.state.activatable_from(text_hash_wide(job_type), i64::MIN).is_some();

@@ -42,7 +42,7 @@ final class Measurement {
         isDraining = true;
     }
 
-    /** Answers each line "MODE AMOUNT WARMUP SECONDS" with one of JSON, with the keys of `tidemill load --json`. */
+    /** Answers each line "MODE AMOUNT WARMUP SECONDS" with one of JSON, with the keys in the data of `tidemill load --output json`. */
     static void serve(Load load) throws Exception {
         System.out.println("ready");
         BufferedReader commands = new BufferedReader(new InputStreamReader(System.in));

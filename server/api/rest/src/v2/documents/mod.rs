@@ -51,7 +51,7 @@ impl From<DocumentError> for Problem {
             DocumentError::Invalid(_) => (400, "INVALID_ARGUMENT"),
             DocumentError::NotFound(_) => (404, "NOT_FOUND"),
             DocumentError::AlreadyExists(_) => (409, "ALREADY_EXISTS"),
-            DocumentError::UpgradeUnfinished | DocumentError::NoStore(_) => (409, "INVALID_STATE"),
+            DocumentError::NoStore(_) => (409, "INVALID_STATE"),
             DocumentError::TooLarge { .. } => (413, "Payload Too Large"),
             DocumentError::Corrupt(_) => {
                 tracing::error!("{error}");

@@ -3,8 +3,7 @@
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tidemill_core::level::Capability;
-use tidemill_dispatch::{Reason, topics};
+use tidemill_dispatch::Reason;
 use tidemill_search::entity::requester_key;
 use tidemill_search::limits::SEARCH_PAGE_MAX;
 
@@ -62,14 +61,6 @@ pub(super) async fn requests(
                 "The value for state is '{other:.100}' but must be open or finished"
             )));
         }
-    }
-    // Earlier releases do not know the filter.
-    if !topics::agreed_level().has(Capability::TaskListFilters) {
-        return Err(Problem::new(
-            503,
-            "UNAVAILABLE",
-            "Listing requests needs a finished upgrade; run `tidemill cluster upgrade --finish`",
-        ));
     }
     let body = json!({
         "filter": filter,

@@ -200,8 +200,7 @@ async fn submitted_values(
     let request = Request::parse("GET", &format!("user-tasks/{key}/submission"), "", b"")?;
     let Submission { shown, fields } = match look_up(state, context, request).await {
         Ok(Response::Json(json)) => serde_json::from_str(json.get()).map_err(unreadable)?,
-        // A broker of release 0.4 does not know the route.
-        Err(problem) if ![400, 404].contains(&problem.status) => return Err(problem),
+        Err(problem) if problem.status != 404 => return Err(problem),
         _ => return Ok(Vec::new()),
     };
     // A submitted value replaces the shown one. Paths into lists are skipped.
