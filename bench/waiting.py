@@ -77,8 +77,9 @@ class Waiting(LoadedBroker):
         """Runs the load tool without a worker. Returns how many instances have begun."""
         command = [self.tool, "load", "--address", self.address, "--output=json", "--create-only", "--worker-mode", "none", "--warmup", 0, *flags]
         # It tells as a failure that none of them completes.
-        report = subprocess.run([str(word) for word in command], capture_output=True, text=True).stdout
-        return json.loads(report)["data"]["ledger"]["acknowledged"] if report else 0
+        output = subprocess.run([str(word) for word in command], capture_output=True, text=True).stdout
+        report = output and json.loads(output)["data"]
+        return report["ledger"]["acknowledged"] if report else 0
 
     def fill(self, count: int) -> None:
         """Until so many wait, or a few more."""

@@ -363,9 +363,9 @@ def run(name: str, in_flight: int, options: argparse.Namespace) -> Result:
             follower.kill()
             follower.start()
         done: subprocess.CompletedProcess[str] = load.result()
-        if not done.stdout:
-            raise RuntimeError(f"tidemill load failed: {done.stderr}")
-        report = json.loads(done.stdout)["data"]
+        report = done.stdout and json.loads(done.stdout)["data"]
+        if not report:
+            raise RuntimeError(f"tidemill load failed: {done.stdout}{done.stderr}")
         errors = dict(report["ledger"]["errors"])
         if report["ledger"]["incomplete"]:
             errors["incomplete"] = report["ledger"]["incomplete"]

@@ -8,8 +8,7 @@ use tidemill_record::partition_of_key;
 use tidemill_record::query::response::Incident;
 
 use super::connection::{Connection, STATE_ENTRIES_MAX};
-use super::json::{self};
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]

@@ -7,9 +7,8 @@ use tidemill_record::query::response::{Element, Instance, Variable, Wait};
 use tonic::Code;
 
 use super::connection::Connection;
-use super::json::{self};
 use super::output::table_of;
-use super::{CliError, ended_instance, incidents, output};
+use super::{CliError, ended_instance, incidents, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]

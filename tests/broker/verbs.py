@@ -160,15 +160,15 @@ def waiting_for_payment(broker, order):
 def called(broker):
     broker.run("deploy", SCENARIOS / "call.bpmn", SCENARIOS / "call_child.bpmn")
     key = create(broker, "call", a=1)
-    inner = {("call_child", "PROCESS"), ("w", "SERVICE_TASK")}
-    names = ("elementId", "type")
+    inner = {("call_child", "call_child", "PROCESS"), ("call_child", "w", "SERVICE_TASK")}
+    names = ("bpmnProcessId", "elementId", "bpmnElementType")
 
     def elements():
-        shown = instance_of(broker, key)["elements"]
+        shown = broker.get(f"/query/instance/{key}")["elements"]
         return shown if inner <= {tuple(element[name] for name in names) for element in shown} else None
 
     for element in eventually("the called process", elements):
-        broker.run("instance", element["elementInstanceKey"])
+        broker.run("instance", element["elementInstanceKeyText"])
     expect(broker.metric("tidemill_queries_failed_total") == 0, "a question failed")
 
 

@@ -26,8 +26,9 @@ class Load:
     def finish(self):
         """Waits for the end. Returns the report, and the keys of the acknowledged instances and jobs."""
         output, errors = self.process.communicate(timeout=600)
-        assert output.strip(), f"the load generator printed no report: {errors}"
-        report, keys = json.loads(output)["data"], read_ledger(self.ledger)
+        report = output.strip() and json.loads(output)["data"]
+        assert report, f"the load generator printed no report: {output}{errors}"
+        keys = read_ledger(self.ledger)
         assert keys["instance"], f"no instance was acknowledged: {report}"
         self.client.run("sim", "--check-history", self.history, "--jobs-end-by-completion")
         return report, keys

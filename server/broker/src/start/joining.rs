@@ -56,8 +56,8 @@ pub(super) fn request_admission(
                     if error.kind() == ErrorKind::UnexpectedEof
                         || error.kind() == ErrorKind::InvalidData && tls.is_none() =>
                 {
-                    reason = "it has closed the connection; check that both use TLS or neither does, and that both \
-                              run the same release".to_owned();
+                    reason = "it has closed the connection; check that both use TLS or neither does, and that it runs \
+                              release 0.5 or later".to_owned();
                 }
                 Err(error) => reason = error.to_string(),
             }
