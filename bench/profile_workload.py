@@ -35,10 +35,6 @@ def exercise(binary: Path) -> None:
     tidemill("bench", "order", "--brokers", 3, "--in-flight", 64, "--rates", 50, binary=binary)
     connector = [ROOT / "bench/rest_connector.py", "--binary", binary, "--rounds", "1", "--ratio-min", "0"]
     subprocess.run([sys.executable, *map(str, connector)], check=True, stdout=subprocess.DEVNULL)
-    # Elections, recovery and every type of element.
-    tidemill("sim", "--full", "--seeds", "1..5", "--seconds", 3, binary=binary)
-    for subject in ("engine", "feel"):
-        tidemill("bench", subject, binary=binary)
 
 
 if __name__ == "__main__":

@@ -18,8 +18,6 @@ fn main() {
     println!("cargo::rerun-if-env-changed=TIDEMILL_COMMIT");
     let target = std::env::var("TARGET").expect("cargo names the target");
     println!("cargo::rustc-env=TIDEMILL_TARGET={target}");
-    let opt_level = std::env::var("OPT_LEVEL").expect("cargo sets the optimisation level");
-    println!("cargo::rustc-env=TIDEMILL_OPT_LEVEL={opt_level}");
     // Packages name it themselves, because their source may be a copy without its history.
     let given = std::env::var("TIDEMILL_COMMIT").ok();
     let commit = given.or_else(|| {

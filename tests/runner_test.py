@@ -103,8 +103,8 @@ def exclusive():
 
 @suite.check("a failed seed is printed last")
 def seeds():
-    code, lines = run(shell("echo '  again: tidemill sim --seed 7'; exit 1"), shell("true", "other"))
-    expect((code, lines[-1]) == (1, "tidemill sim --seed 7"), repr(lines))
+    code, lines = run(shell("echo '  again: tidemill-lab sim --seed 7'; exit 1"), shell("true", "other"))
+    expect((code, lines[-1]) == (1, "tidemill-lab sim --seed 7"), repr(lines))
 
 
 @suite.check("step names are unique, and `all` needs no optimised build")

@@ -192,13 +192,17 @@ def compiled():
             contains(output, f"from {clone.root.name}")
 
 
-@suite.check("steps test the current sources or TEST_BINARY, whatever Cargo's configuration and the modification times")
+@suite.check("steps test the current sources, whatever Cargo's configuration and the modification times")
 def current_binary():
     with temporary_directory() as directory:
         clone = Clone(directory)
         for name in ("Cargo.toml", "Cargo.lock"):
             clone.write(name, (clone.root / name).read_text().replace('"own"', '"tidemill"'))
         clone.write("Cargo.toml", "[features]\nsabotage = []\n", "a")
+        clone.write("Cargo.toml", (clone.root / "Cargo.toml").read_text().replace("members = []", 'members = ["lab"]'))
+        lab = '[package]\nname = "tidemill-lab"\nedition = "2024"\n[features]\nsabotage = []\n'
+        clone.write("lab/Cargo.toml", f'{lab}[[bin]]\nname = "tidemill-lab"\npath = "../src/main.rs"\n')
+        clone.write("Cargo.lock", '[[package]]\nname = "tidemill-lab"\nversion = "0.0.0"\n', "a")
         clone.write("tests/bench.rs", "")
         clone.run(require("git"), "init")
         host = clone.run("rustc", "--print", "host-tuple").strip()
@@ -206,7 +210,6 @@ def current_binary():
             clone.write("src/main.rs", f'fn main() {{ println!("version {number}"); }}')
             os.utime(clone.root / "src/main.rs", (1, 1))
             contains(clone.run("./test", "simulator/short", "--verbose", **variables), f"version {number}")
-        contains(clone.run("./test", "simulator/short", code=1, TEST_BINARY=shutil.which("false")), "FAIL simulator/short")
         for other_build in ("cargo build", "cp -p src/main.rs old; echo >>src/main.rs; ./build fetch; mv old src/main.rs"):
             clone.write("src/main.rs", f'fn main() {{ std::process::Command::new("sh").args(["-c", "{other_build}"]).status().unwrap(); }}')
             for _ in range(2):

@@ -1,13 +1,12 @@
-//! `tidemill dmn`: evaluates decisions, and runs a corpus that compares them with the standard.
+//! `tidemill dmn`: evaluates decisions.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use tidemill_dmn::corpus::Corpus;
 use tidemill_dmn::{DecisionEvaluator, Program, report};
 use tidemill_feel::MessagePackMap;
 
-use super::feel::{Surroundings, answer_lines};
+use super::feel::Surroundings;
 use super::{CliError, files, json, output};
 
 /// Subcommands.
@@ -15,12 +14,6 @@ use super::{CliError, files, json, output};
 pub enum Verb {
     /// Evaluate a decision in a DMN file
     Eval(Eval),
-    /// Evaluate conformance test cases from standard input, one per line
-    Corpus {
-        /// Directory that contains the models of the test cases, directly or in the subdirectory `dmn-tck`
-        #[arg(long, value_name = "DIR")]
-        root: PathBuf,
-    },
 }
 
 #[derive(Args, Debug)]
@@ -39,16 +32,6 @@ pub struct Eval {
 pub fn run(verb: &Verb) -> Result<(), CliError> {
     match verb {
         Verb::Eval(eval) => evaluate(eval),
-        Verb::Corpus { root } => {
-            let mut corpus = Corpus::new(|model: &str| {
-                let path = root.join(model);
-                let path = if path.exists() { path } else { root.join("dmn-tck").join(model) };
-                std::fs::read(&path).map_err(|error| {
-                    std::io::Error::new(error.kind(), format!("{}: {error}", path.display()))
-                })
-            });
-            answer_lines(|line| corpus.answer_line(line))
-        }
     }
 }
 

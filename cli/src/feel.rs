@@ -1,4 +1,4 @@
-//! `tidemill feel`: evaluates FEEL expressions, and runs corpora that compare the language with its references.
+//! `tidemill feel`: evaluates FEEL expressions.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
@@ -19,8 +19,6 @@ pub enum Verb {
     Eval(Eval),
     /// Evaluate expressions interactively, one per line
     Repl(Surroundings),
-    /// Evaluate conformance test cases from standard input, one per line
-    Corpus,
 }
 
 #[derive(Args, Debug)]
@@ -90,7 +88,6 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
             Ok(())
         }
         Verb::Repl(surroundings) => run_repl(surroundings),
-        Verb::Corpus => answer_lines(tidemill_feel::corpus::answer_line),
     }
 }
 
@@ -142,25 +139,6 @@ fn run_repl(surroundings: &Surroundings) -> Result<(), CliError> {
             }
         }
         prompt();
-    }
-    Ok(())
-}
-
-/// Answers each line of stdin with a line on stdout. Invalid UTF-8 is replaced, so that such lines get an answer as
-/// well.
-pub fn answer_lines(mut answer: impl FnMut(&str) -> String) -> Result<(), CliError> {
-    let mut out = io::stdout().lock();
-    for line in io::stdin().lock().split(b'\n') {
-        let line = line.map_err(CliError::failed("cannot read stdin"))?;
-        let line = String::from_utf8_lossy(&line);
-        match writeln!(out, "{}", answer(&line)).and_then(|()| out.flush()) {
-            Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                output::note("stopping because standard output was closed");
-                return Ok(());
-            }
-            Err(error) => return Err(CliError::Other(format!("cannot write to stdout: {error}"))),
-        }
     }
     Ok(())
 }

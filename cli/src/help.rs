@@ -64,12 +64,11 @@ const GROUPS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Manage access", &["login", "logout", "user", "role"]),
-    ("Tools", &["feel", "dmn", "load", "bench", "sim", "completions"]),
+    ("Tools", &["feel", "dmn", "load", "bench", "completions"]),
 ];
 
 /// Commands whose output is not a result, and that therefore have no `--output` option.
-const WITHOUT_OUTPUT: [&str; 8] =
-    ["save-test", "start", "connectors", "init", "completions", "feel repl", "feel corpus", "dmn corpus"];
+const WITHOUT_OUTPUT: [&str; 6] = ["save-test", "start", "connectors", "init", "completions", "feel repl"];
 
 /// The settings of a broker that `-h` shows. The others need `--help`.
 const COMMON_SETTINGS: [&str; 10] = [

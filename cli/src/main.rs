@@ -55,7 +55,6 @@ mod role;
 mod search;
 mod set_variables;
 mod signal;
-mod sim;
 mod sinks;
 mod standby;
 mod start;
@@ -274,10 +273,8 @@ enum Verb {
     Dmn(dmn::Verb),
     /// Generate load, and verify that every instance completes exactly once
     Load(load::Arguments),
-    /// Benchmark a broker or one of its components
+    /// Benchmark brokers and the disk on this machine
     Bench(bench::Arguments),
-    /// Run deterministic simulations of a cluster with injected faults
-    Sim(sim::Arguments),
     /// Print a shell completion script
     Completions(completions::Arguments),
     /// Write the man pages or the reference documentation to a directory
@@ -378,7 +375,6 @@ fn main() -> ExitCode {
         Verb::Doctor(arguments) => doctor::run(&arguments),
         Verb::Log(arguments) => log::run(&arguments),
         Verb::Bench(arguments) => bench::run(&arguments),
-        Verb::Sim(arguments) => sim::run(&arguments),
         Verb::Dmn(verb) => dmn::run(&verb),
         Verb::Feel(verb) => feel::run(&verb),
         Verb::Completions(arguments) => completions::run(&arguments, help::command()),

@@ -53,7 +53,7 @@
     <dependency>
       <groupId>io.tidemill</groupId>
       <artifactId>tidemill-junit</artifactId>
-      <version>0.5.0</version>
+      <version>0.6.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

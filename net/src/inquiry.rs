@@ -55,32 +55,30 @@ pub fn inquire(address: SocketAddr, tls: Option<&PeerTls>, inquiry: &Inquiry) ->
 }
 
 /// Whether a broker of the cluster runs at this address below [`Level::OLDEST`]. Only such a broker welcomes a peer of the level
-/// before that. With a [name ID](crate::discovery) other than 0, the cluster's ID is discovered first.
+/// before that.
 pub fn accepts_earlier_release(
     address: SocketAddr,
     tls: Option<&PeerTls>,
     node: u32,
     cluster_id: u64,
-    name_id: u64,
 ) -> bool {
-    let welcoming_cluster = |cluster_id, name_id| {
-        let (level, link) = (u16::from(Level::OLDEST.number() - 1), PROBE_LINK);
-        let hello = Hello {
-            cluster_id,
-            node,
-            receiver: 0,
-            partition: 0,
-            incarnation: 0,
-            shard: 0,
-            level,
-            link,
-            name_id,
-        };
-        let bytes = call(address, tls, &hello.encode(), KIND_WELCOME).ok()?;
-        Some(Welcome::decode(&Frame::decode(&bytes).ok()??)?.cluster_id)
+    let (level, link) = (u16::from(Level::OLDEST.number() - 1), PROBE_LINK);
+    let hello = Hello {
+        cluster_id,
+        node,
+        receiver: 0,
+        partition: 0,
+        incarnation: 0,
+        shard: 0,
+        level,
+        link,
+        name_id: 0,
     };
-    welcoming_cluster(cluster_id, name_id)
-        .is_some_and(|id| id == cluster_id || welcoming_cluster(id, 0) == Some(id))
+    let welcome = |bytes: Vec<u8>| Welcome::decode(&Frame::decode(&bytes).ok()??);
+    call(address, tls, &hello.encode(), KIND_WELCOME)
+        .ok()
+        .and_then(welcome)
+        .is_some_and(|it| it.cluster_id == cluster_id)
 }
 
 /// Sends a frame on a new connection, and returns the first frame of the response.

@@ -361,7 +361,7 @@ def envelope(world):
     users = ["--users-file", world.directory / "listed.toml"]
     world.run("user", "add", "listed", "--role", "reader", *users)
     for words in (["processes"], ["incidents"], ["search", "jobs"], ["batch", "list"], ["topic", "list"], ["sinks"],
-                  ["sinks", "resume", "history"], ["role", "list"], ["user", "list", *users], ["sim", "--scenario", "list"]):
+                  ["sinks", "resume", "history"], ["role", "list"], ["user", "list", *users]):
         expect(isinstance(world.run(*words)["items"], list), words)
     for words in (["status"], ["cluster", "status"], ["cluster", "upgrade"], ["cluster", "rebalance"], ["log"],
                   ["cluster", "plan", "--brokers", 2, "--partitions", 2], ["publish", "unheard"], ["batch", "show", batch],

@@ -3,7 +3,7 @@
 import json
 import time
 
-from tests.harness import eventually
+from tests.harness import LAB, eventually, tidemill
 
 
 class Load:
@@ -30,7 +30,7 @@ class Load:
         assert report, f"the load generator printed no report: {output}{errors}"
         keys = read_ledger(self.ledger)
         assert keys["instance"], f"no instance was acknowledged: {report}"
-        self.client.run("sim", "--check-history", self.history, "--jobs-end-by-completion")
+        tidemill("sim", "--check-history", self.history, "--jobs-end-by-completion", binary=LAB)
         return report, keys
 
 

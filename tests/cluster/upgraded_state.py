@@ -125,6 +125,31 @@ def unfinished(old):
         finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 
+@suite.check("an upgraded broker and earlier ones that were unreachable at its start refuse each other")
+def unreachable(old):
+    with Cluster(3, initial_size=1, partitions=2, binary=old, start=False) as cluster:
+        first, second, third = cluster.brokers
+        unpack("0.1", cluster.directory)
+        first.data_dir, first.flags = cluster.directory / "data", ["--accept-peers"]
+        cluster.start()
+        cluster.wait_for_leaders()
+        first.run("cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        for broker in cluster.brokers:
+            broker.stop()
+        third.binary = TIDEMILL
+        third.start()
+        cluster.start([first, second])
+        eventually("the refusal", lambda: third.log_lines("runs an older release"))
+        time.sleep(3)
+        same([broker.get("/cluster")["formats"]["inUse"] for broker in (first, second)], ["0.1.0"] * 2)
+        for broker in (first, second):
+            broker.stop()
+            broker.binary = TIDEMILL
+        cluster.start()
+        cluster.wait_until_healthy()
+        finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
+
+
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
 def identities(old):
     def upgrade_all(cluster):

@@ -21,12 +21,12 @@ from .errors import (
 )
 from .events import Events, check_history
 from .http_client import Http, basic, form_part, multipart
-from .paths import ORDER, PROCESSES, ROOT, TARGET, TIDEMILL, temporary_directory
+from .paths import LAB, ORDER, PROCESSES, ROOT, TARGET, TIDEMILL, temporary_directory
 from .ports import free_address, free_port, is_listening
 from .waiting import TIMEOUT_SECONDS, eventually, retry
 
 __all__ = [
-    "ABORTED", "BACKPRESSURE", "DISCONNECTED", "ORDER", "OUTAGE", "PASSWORD", "PROCESSES", "RESOURCE_EXHAUSTED", "ROOT",
+    "ABORTED", "BACKPRESSURE", "DISCONNECTED", "LAB", "ORDER", "OUTAGE", "PASSWORD", "PROCESSES", "RESOURCE_EXHAUSTED", "ROOT",
     "TARGET", "TIDEMILL", "TIMEOUT_SECONDS", "UNAVAILABLE", "Api", "Authority", "Broker", "Cluster", "Events", "Http",
     "Refused", "Skipped", "Suite", "add_user", "basic", "check_history", "contains", "default_seed", "eventually", "expect",
     "expect_refused", "form_part", "free_address", "free_port", "is_listening", "is_optimised", "multipart",

@@ -9,6 +9,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
 TIDEMILL = Path(os.environ.get("TEST_BINARY", TARGET / "debug" / "tidemill")).absolute()
+LAB = Path(os.environ.get("TEST_LAB", TARGET / "debug" / "tidemill-lab")).absolute()
 PROCESSES = ROOT / "tests" / "processes"
 ORDER = ROOT / "samples" / "order.bpmn"
 

@@ -1,5 +1,5 @@
 """Opens a history of release 0.4 with a rollup, duration targets, a pinned clock and the index of tasks.
-`--record BINARY` replaces the archive."""
+`--record BINARY` replaces the archive. `--keep BINARY` records it again after release 0.5 has upgraded and extended it."""
 
 import json
 import sys
@@ -11,6 +11,7 @@ from tests.history.analytics import DAY, Workload, model, report
 from tests.history.sqlite_copy import query_copy
 from tests.released.released import HERE, unpack
 
+KEPT = "0.5-kept-segments"
 ARCHIVE, FLAGS = "0.4-analytics", ["--history-days", 36_500, "--controlled-clock"]
 suite = Suite("released")
 
@@ -29,11 +30,27 @@ def record(binary: str) -> None:
         # This instance is too large to stay in the history's memory.
         broker.create("offer", {"padding": "x" * 300_000})
         eventually("a rollup", lambda: rollups(broker))
-        (broker.directory / "report.json").write_text(json.dumps(report(broker, groupBy="country")))
-        broker.stop()
-        with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
-            for name in ("data", "report.json"):
-                archive.add(broker.directory / name, name)
+        pack(broker, ARCHIVE)
+
+
+def keep(binary: str) -> None:
+    broker = Broker(binary=Path(binary).resolve(), partitions=1, flags=FLAGS)
+    unpack(ARCHIVE, broker.directory)
+    with broker:
+        broker.run("cluster", "upgrade", "--finish")
+        workload = Workload(broker, 2)
+        for _ in range(12):
+            workload.step(5, DAY)
+        eventually("a new segment", lambda: list(broker.data_dir.glob("history/1/ended/*.seg")))
+        pack(broker, KEPT)
+
+
+def pack(broker: Broker, name: str) -> None:
+    (broker.directory / "report.json").write_text(json.dumps(report(broker, groupBy="country")))
+    broker.stop()
+    with tarfile.open(HERE / f"{name}.tar.xz", "w:xz") as archive:
+        for part in ("data", "report.json"):
+            archive.add(broker.directory / part, part)
 
 
 @suite.check("the rollups, targets and task index of 0.4 are read")
@@ -48,5 +65,14 @@ def continues() -> None:
         same([it["userTaskKey"] for it in broker.search("user-tasks", assignee="ann")], [task["userTaskKey"]])
 
 
+@suite.check("the segments of 0.4 that 0.5 has kept are converted, and give the same report")
+def converted() -> None:
+    broker = Broker(partitions=1, flags=FLAGS)
+    unpack(KEPT, broker.directory)
+    with broker:
+        same(report(broker, groupBy="country"), json.loads((broker.directory / "report.json").read_text()))
+        same(list(broker.data_dir.glob("history/1/ended/*.db*")), [])
+
+
 if __name__ == "__main__":
-    sys.exit(record(*sys.argv[2:]) if sys.argv[1:2] == ["--record"] else suite.main())
+    sys.exit({"--record": record, "--keep": keep}[sys.argv[1]](sys.argv[2]) if len(sys.argv) == 3 else suite.main())

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from .step import ROOT, TARGET
 
 SETTINGS = ["--locked", "--config", ".cargo/scripts.toml"]
-FEATURES = ["--features", "tidemill/sabotage"]
+FEATURES = ["--features", "tidemill/sabotage,tidemill-lab/sabotage"]
 WORKSPACE = ["--workspace", *FEATURES]
 PROGRAMS = TARGET / "test-programs.json"
 
@@ -86,7 +86,7 @@ def test_one_crate(arguments: Sequence[str]) -> int:
     crate = arguments[0].removeprefix("tidemill-") if arguments else ""
     if crate not in crates():
         sys.exit(f"test: -p needs one of these crates: {', '.join(sorted(crates()))}")
-    packages = ["-p", "tidemill", *FEATURES, *([] if crate == "cli" else ["-p", f"tidemill-{crate}"])]
+    packages = ["-p", "tidemill", "-p", "tidemill-lab", *FEATURES, *([] if crate in ("cli", "lab") else ["-p", f"tidemill-{crate}"])]
     selectors = split_selector(arguments[1:])[0] or selectors_of(crate)
     return run(build([*packages, *selectors]), crate, arguments[1:])
 

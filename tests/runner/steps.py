@@ -14,6 +14,7 @@ QUICK, ALL, RELEASE = Tier.QUICK, Tier.ALL, Tier.RELEASE
 DEVELOPMENT_BINARY = TARGET / "debug" / "tidemill"
 BINARY = Path(os.environ.get("TEST_BINARY", DEVELOPMENT_BINARY)).absolute()
 RELEASE_BINARY = TARGET / "release" / "tidemill"
+LAB, RELEASE_LAB = (TARGET / profile / "tidemill-lab" for profile in ("debug", "release"))
 PORTABLE_BINARY = TARGET / "portable" / "debug" / "tidemill"
 PYTHON = sys.executable
 SUITE_PYTHON = TOOLS / "suites" / "bin" / "python"
@@ -76,8 +77,8 @@ def slow(step: Step) -> Step:
 def optimised(step: Step) -> Step:
     """The same step in the release tier, on the optimized binary even if TEST_BINARY is set."""
     after = ["release-build" if name == "build" else name for name in step.after]
-    command = [RELEASE_BINARY if word == BINARY else word for word in step.command]
-    environment = {**step.environment, "TEST_BINARY": str(RELEASE_BINARY)}
+    command = [RELEASE_BINARY if word == BINARY else RELEASE_LAB if word == LAB else word for word in step.command]
+    environment = {**step.environment, "TEST_BINARY": str(RELEASE_BINARY), "TEST_LAB": str(RELEASE_LAB)}
     return replace(step, tier=RELEASE, command=command, after=after, environment=environment)
 
 
@@ -88,8 +89,8 @@ def seed_ranges(seeds: range, count: int) -> Iterator[tuple[int, int, int]]:
 
 
 def preparations() -> Iterator[Step]:
-    outputs = [DEVELOPMENT_BINARY, TARGET / "source-checksums"]
-    yield Step("build", None, ["./build", "dev"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=outputs)
+    outputs = [DEVELOPMENT_BINARY, LAB, TARGET / "source-checksums"]
+    yield Step("build", None, ["./build", "--lab", "dev"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=outputs)
     yield Step("build-tests", None, module("cargo", "build"), ["build"], cores=2, seconds_max=BUILD_SECONDS_MAX)
     for name, tool in CACHED.items():
         step = Step(f"install/{name}", None, module("install", name), needs=tool.needs, cores=0.5)
@@ -305,6 +306,8 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/joined", "released.joined", cores=0.3)
     yield suite("compat/running", "released.running", cores=0.3)
     yield suite("compat/analytics", "released.analytics", cores=0.3)
+    interrupted = module("cargo", "run", "history", "--test", "history", "--ignored", "migration::")
+    yield Step("compat/interrupted-migration", ALL, interrupted, ["build-tests"], ["strace"], 0.5)
     yield suite("compat/policies", "released.policies", cores=0.3)
     yield suite("compat/schedules", "released.schedules", cores=0.3)
     yield suite("compat/polls", "released.polls", cores=0.3)
@@ -367,9 +370,9 @@ def simulations() -> Iterator[Step]:
     }
     for number, line in enumerate((ROOT / "tests" / "seeds").read_text().splitlines(), 1):
         if line.strip() and not line.startswith("#"):
-            runs[f"regression/{number}"] = line.removeprefix("tidemill sim ")
+            runs[f"regression/{number}"] = line.removeprefix("tidemill-lab sim ")
     for name, arguments in runs.items():
-        yield Step(f"simulator/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"])
+        yield Step(f"simulator/{name}", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"])
     long_runs = {"crash-everywhere": "--scenario crash-everywhere --seed 1"}
     long_runs |= {f"fresh/{part}": "--full --fresh 16" for part in (1, 2)}
     for name, arguments, seeds, count in (
@@ -386,20 +389,20 @@ def simulations() -> Iterator[Step]:
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
     for name, arguments in long_runs.items():
-        yield slow(Step(f"simulator-long/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"]))
+        yield slow(Step(f"simulator-long/{name}", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"]))
     for fault in ("skip-undo", "acknowledge-before-quorum", "retry-after-hand-over", "apply-twice"):
         arguments = f"--sabotage {fault} --seeds 1..201 --seconds 20 --brokers 3"
         # No other build contains the planted faults.
-        yield Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+        yield Step(f"sabotage/{fault}", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"])
     arguments = "--sabotage skip-invalidation --scenario waiting-polls --seeds 1..21 --seconds 8"
-    yield Step("sabotage/skip-invalidation", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+    yield Step("sabotage/skip-invalidation", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"])
     fencing = ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog")
     for fault in (*fencing, "trust-own-clock", "skip-rewind", "skip-relay", "expire-early"):
         arguments = f"--sabotage {fault} --scenario surroundings --seeds 1..61 --seconds 15"
-        yield Step(f"sabotage/{fault}", RELEASE, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+        yield Step(f"sabotage/{fault}", RELEASE, ["nice", LAB, "sim", *arguments.split()], ["build"])
     for fault in ("ignore-lost-segment", "ignore-short-segment", "ignore-commit-index", "vote-at-once"):
         arguments = f"--sabotage {fault} --scenario lost-files --seeds 1..201 --seconds 3"
-        yield Step(f"sabotage/{fault}", RELEASE, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+        yield Step(f"sabotage/{fault}", RELEASE, ["nice", LAB, "sim", *arguments.split()], ["build"])
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]
@@ -466,8 +469,8 @@ def static_checks() -> Iterator[Step]:
 
 
 def release_checks() -> Iterator[Step]:
-    yield Step("release-build", None, ["./build"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=[RELEASE_BINARY])
-    instructions: list[str | Path] = [RELEASE_BINARY, "bench", "instructions", "--baseline", "bench/instructions.json"]
+    yield Step("release-build", None, ["./build", "--lab"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=[RELEASE_BINARY, RELEASE_LAB])
+    instructions: list[str | Path] = [RELEASE_LAB, "bench", "instructions", "--baseline", "bench/instructions.json"]
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
@@ -504,7 +507,7 @@ def release_checks() -> Iterator[Step]:
         )
         if release not in ("0.1", "0.2"):
             # Later releases already give each cluster its own ID. Only 0.5 stores its masks.
-            only = {"0.3": ["sinks", "clusters"], "0.4": ["sinks"], "0.5": ["survive", "unfinished"]}[release]
+            only = {"0.3": ["sinks", "clusters"], "0.4": ["sinks"], "0.5": ["survive", "unfinished", "unreachable"]}[release]
             yield slow(suite(f"upgrade/state/{release}", "cluster.upgraded_state", old, *only, after=[install]))
         if release == "0.5":
             yield slow(suite("upgrade/status", "cluster.status", "--old", old, after=[install]))

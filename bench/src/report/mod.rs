@@ -40,7 +40,7 @@ impl Latency {
 }
 
 /// The middle value, or the higher of the two middle ones.
-pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
+pub fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     assert!(!values.is_empty(), "the median of nothing");
     values.sort_by(f64::total_cmp);

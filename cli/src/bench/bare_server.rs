@@ -1,9 +1,8 @@
-//! The least that a broker can be: a gRPC server on one thread that answers at once, or when a write is durable. It is the
-//! limit of calls and of whole instances. Its calls are those of the standard health check, because they are small.
+//! The least that a broker can be: a gRPC server on one thread that answers when a write is durable. It is the
+//! limit of whole instances. Its calls are those of the standard health check, because they are small.
 //!
 //! ```text
-//!   Check("")         ─▶ answer
-//!   Check("durable")  ─▶ waits with all others that are there ─▶ one durable write ─▶ answers
+//!   Check ─▶ waits with all others that are there ─▶ one durable write ─▶ answers
 //! ```
 
 use std::net::SocketAddr;
@@ -29,8 +28,6 @@ use super::child::{Child, wait_for_parent};
 use crate::login::Login;
 use crate::{CliError, output};
 
-/// The service whose answer waits for the disk.
-const DURABLE: &str = "durable";
 /// What a call writes: half of the records of an instance with one task, which has two commands.
 const CALL_BYTES: usize = 2_048;
 /// Writes are whole blocks.
@@ -49,16 +46,11 @@ struct Bare {
 impl HealthService for Bare {
     type WatchStream = BoxStream<HealthCheckResponse>;
 
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
-        if request.get_ref().service == DURABLE {
-            let (sender, written) = oneshot::channel();
-            let gone = |_| Status::internal("the disk failed");
-            self.writes.send(sender).await.map_err(|_| gone(()))?;
-            written.await.map_err(|_| gone(()))?;
-        }
+    async fn check(&self, _: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
+        let (sender, written) = oneshot::channel();
+        let gone = |_| Status::internal("the disk failed");
+        self.writes.send(sender).await.map_err(|_| gone(()))?;
+        written.await.map_err(|_| gone(()))?;
         Ok(Response::new(HealthCheckResponse { status: ServingStatus::Serving.into() }))
     }
 
@@ -137,15 +129,6 @@ pub struct BareServer {
     address: BrokerAddress,
 }
 
-/// What it does for a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// It answers.
-    AtOnce,
-    /// It answers when a write is durable.
-    WhenDurable,
-}
-
 impl BareServer {
     /// Starts the server. It writes into a file in this folder.
     ///
@@ -164,14 +147,7 @@ impl BareServer {
     ///
     /// # Errors
     /// The server has ended.
-    pub fn drive(
-        &self,
-        load: Load,
-        seconds: f64,
-        answer: Answer,
-        call_count: usize,
-    ) -> Result<(Driven, f64), CliError> {
-        let service = if answer == Answer::WhenDurable { DURABLE } else { "" };
+    pub fn drive(&self, load: Load, seconds: f64, call_count: usize) -> Result<(Driven, f64), CliError> {
         let before = self.process.cpu_seconds();
         let driven = run_local(async {
             let client = HealthClient::new(connect(&Login::default(), &self.address).await?);
@@ -179,7 +155,7 @@ impl BareServer {
                 let mut client = client.clone();
                 async move {
                     for _ in 0..call_count {
-                        client.check(HealthCheckRequest { service: service.to_owned() }).await?;
+                        client.check(HealthCheckRequest::default()).await?;
                     }
                     Ok(())
                 }
@@ -197,12 +173,12 @@ impl BareServer {
     /// Those of `measure`; the server has ended.
     pub fn around<T>(
         &self,
-        (name, answer, call_count): (&str, Answer, usize),
+        (name, call_count): (&str, usize),
         load: Load,
         seconds: f64,
         measure: impl FnOnce() -> Result<T, CliError>,
     ) -> Result<(T, Row), CliError> {
-        let turn = || self.drive(load, seconds / 2.0, answer, call_count);
+        let turn = || self.drive(load, seconds / 2.0, call_count);
         let (mut limit, cpu_seconds) = turn()?;
         let measured = measure()?;
         let (more, more_cpu_seconds) = turn()?;

@@ -5,7 +5,7 @@ use std::path::Path;
 use clap::Args;
 use tidemill_bench::report::{Figure, Group, Load, Report, Row, Stages};
 
-use super::bare_server::{Answer, BareServer};
+use super::bare_server::BareServer;
 use super::broker::{Measured, Target};
 use super::form::Form;
 use super::loads::Loads;
@@ -32,8 +32,8 @@ pub struct Comparison {
     pub subject: &'static str,
     /// What it says of a broker.
     pub about: fn(&str) -> String,
-    /// The limit: its name, how the bare server answers, and how many calls an operation takes.
-    pub limit: (&'static str, Answer, usize),
+    /// The limit: its name, and how many calls an operation takes.
+    pub limit: (&'static str, usize),
     /// Measures the broker at a load for so many seconds.
     pub measure: fn(&Measured, Load, f64) -> Outcome,
 }

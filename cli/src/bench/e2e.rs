@@ -4,7 +4,6 @@
 use tidemill_bench::report::{Latency, Load, Row, Stages};
 use tidemill_load::{self as load, LoadOptions, Mode, WorkerMode, Workload};
 
-use super::bare_server::Answer;
 use super::beside_bare::{Comparison, Outcome};
 use super::broker::{Each, Measured};
 use super::calls::IN_FLIGHT_MAX;
@@ -111,7 +110,7 @@ fn run_instances(name: &str, broker: &Measured, load: Load, options: &LoadOption
 pub const ONE_TASK: Comparison = Comparison {
     subject: "e2e",
     about: |broker| format!("Process instances on {broker}, measured from creation to result."),
-    limit: ("raw: two bare calls, two durable writes", Answer::WhenDurable, 2),
+    limit: ("raw: two bare calls, two durable writes", 2),
     measure: |broker, load, seconds| {
         run_instances("instances with one task", broker, load, &options(broker, load, seconds))
     },
@@ -123,7 +122,7 @@ pub const ORDER: Comparison = Comparison {
     about: |broker| {
         format!("Orders with ten jobs and 11 KB of variables on {broker}, measured from creation to result.")
     },
-    limit: ("raw: ten bare calls, ten durable writes", Answer::WhenDurable, 10),
+    limit: ("raw: ten bare calls, ten durable writes", 10),
     measure: run_orders,
 };
 

@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn commands_are_shown_without_secrets() {
         let shown = |words: &[&str]| command(words.iter().map(|word| (*word).to_owned()));
-        assert_eq!(shown(&["/x/tidemill", "bench", "ring", "--quiet"]), "tidemill bench ring --quiet");
+        assert_eq!(shown(&["/x/tidemill", "bench", "e2e", "--quiet"]), "tidemill bench e2e --quiet");
         assert_eq!(shown(&["t", "--settings", "--partitions 2"]), "tidemill --settings '--partitions 2'");
         let secret = shown(&["t", "--user", "ann", "--password", "hush", "--token=hush", "--quiet"]);
         assert_eq!(secret, "tidemill --user ann --password ... --token=... --quiet");

@@ -129,9 +129,7 @@ fn describe(command: &Command, path: &str, settings: &Command, blocks: &mut Vec<
     };
     let is_shared =
         |argument: &Arg| argument.get_help_heading().is_some_and(|heading| SHARED.contains(&heading));
-    // `--sabotage` exists only in development builds.
-    let is_own =
-        |argument: &&Arg| !is_setting(argument) && !is_shared(argument) && argument.get_id() != "sabotage";
+    let is_own = |argument: &&Arg| !is_setting(argument) && !is_shared(argument);
     blocks.extend(table(command.get_arguments().filter(is_own)));
     let mut links = Vec::new();
     if command.get_arguments().any(is_setting) {

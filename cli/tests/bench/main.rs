@@ -88,15 +88,6 @@ fn rows_of<'a>(report: &'a Value, name: &str) -> Vec<&'a Value> {
 }
 
 #[test]
-fn layers_without_a_broker() {
-    measure("engine", "--instances 20 --rounds 1");
-    measure("ring", "--frames 5000 --wakes 20");
-    measure("feel", "--evaluations 100 --rounds 1 --table page.html");
-    let state = measure("state", "--instances 50,100 --worked 100");
-    assert_eq!(state["waiting"][1]["waiting"], 100);
-}
-
-#[test]
 fn the_log_on_the_disk() {
     let short = "--sizes 256 --in-flight 4 --rounds 1 --round-ms 200";
     let appends = measure("journal", short);
@@ -109,10 +100,7 @@ fn the_log_on_the_disk() {
 }
 
 #[test]
-fn calls_and_instances_of_a_broker() {
-    let calls = measure("gateway", "--in-flight 2 --rates 50,50% --seconds 0.3");
-    assert_eq!(rows_of(&calls, "Topology").len(), 3);
-    assert_eq!(rows_of(&calls, "Topology")[1]["offered_per_second"], 50.0);
+fn instances_of_a_broker() {
     let instances = measure("e2e", "--in-flight 2 --rates 20 --seconds 3 --settings=--partitions=1");
     for row in rows_of(&instances, "instances with one task") {
         assert!(number(row, "cpu_us") > 0.0 && number(row, "bytes") > 0.0, "{row}");
@@ -189,8 +177,8 @@ fn bad_options_are_refused() {
         (vec!["bench", "e2e", "--in-flight", "0"], "--in-flight"),
         (vec!["bench", "e2e", "--rates", "0"], "a rate per second"),
         (vec!["bench", "production", "--rates", "0"], "--rates"),
-        (vec!["bench", "gateway", "--seconds", "NaN"], "--seconds"),
-        (vec!["bench", "ring", "--page", "not/there.html"], "--page"),
+        (vec!["bench", "e2e", "--seconds", "NaN"], "--seconds"),
+        (vec!["bench", "e2e", "--page", "not/there.html"], "--page"),
         (vec!["bench", "journal", "--total", "many"], "2G"),
         // What was there before is never removed.
         (vec!["bench", "scratch", "kept"], "cannot create kept"),

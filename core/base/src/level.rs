@@ -11,14 +11,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// The first release that knows each level.
-const RELEASES: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
 /// A set of formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u8);
 
 impl Level {
-    /// The lowest level at which a broker runs. A data directory with a lower one is raised to it at the start.
+    /// The formats of the first release.
+    pub const FIRST: Self = Self(0);
+    /// The lowest level at which a broker runs. A data directory with a lower one is raised to [`Self::LATEST`] at the start.
     pub const OLDEST: Self = Self(4);
     /// The newest formats that this release knows.
     pub const LATEST: Self = Self(RELEASES.len() as u8 - 1);

@@ -26,12 +26,12 @@ pub struct Release {
 impl crate::ClusterView {
     /// The version string that this broker announces.
     pub fn announced_release(&self) -> String {
-        let agreed = self.level().get();
         if let Some(Announcement { token, proposal }) = self.candidate() {
-            let release = Release::own(agreed, Some(self.zone().unwrap_or_default()));
+            // Peers raise their level to the announced one, and it is not known yet whether they can.
+            let release = Release::own(Level::FIRST, Some(self.zone().unwrap_or_default()));
             return format!("{release}+new={token:x}-{proposal:x}");
         }
-        Release::own(agreed, self.zone())
+        Release::own(self.level().get(), self.zone())
     }
 }
 

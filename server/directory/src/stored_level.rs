@@ -23,7 +23,7 @@ pub fn serialize<S: Serializer>(level: &Level, serializer: S) -> Result<S::Ok, S
 
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Level, D::Error> {
     let text = match Stored::deserialize(deserializer)? {
-        Stored::Number(FIRST) => return Ok(Level::of_release("0.1.0")),
+        Stored::Number(FIRST) => return Ok(Level::FIRST),
         Stored::Number(other) => return Err(Error::custom(format!("unknown format {other}"))),
         Stored::Text(text) => text,
     };

@@ -191,11 +191,11 @@ fn a_directory_names_the_release_that_it_needs() {
     fs::write(&identity_file, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
     open(&path, None, 1, 8).unwrap().update(|it| it.level = Level::LATEST).unwrap();
     let text = fs::read_to_string(&identity_file).unwrap();
-    assert!(text.contains("format = \"needs Tidemill 0.5.0 or later\"\n"), "{text}");
+    assert!(text.contains("format = \"needs Tidemill 0.6.0 or later\"\n"), "{text}");
     let again = open(&path, None, 1, 8).unwrap();
     assert_eq!((again.identity().level, again.placement().level()), (Level::LATEST, Level::LATEST));
     drop(again);
-    fs::write(&identity_file, text.replace("0.5.0", "9.0.0")).unwrap();
+    fs::write(&identity_file, text.replace("0.6.0", "9.0.0")).unwrap();
     let error = open(&path, None, 1, 8).unwrap_err().to_string();
     assert!(error.contains("it needs Tidemill 9.0.0 or later, but this is version"), "{error}");
     fs::remove_dir_all(&path).unwrap();

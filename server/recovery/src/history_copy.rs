@@ -14,7 +14,6 @@ use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{ClusterView, Problem, joined};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_directory::HISTORY;
@@ -136,10 +135,6 @@ impl Cluster for HistoryPeers {
         let brokers = self.view.peers().into_iter().map(|peer| peer.broker);
         let replicas = brokers.filter_map(|broker| self.replica(broker, partition));
         replicas.map(|replica| Box::new(replica) as _).collect()
-    }
-
-    fn level(&self) -> Level {
-        self.view.level().get()
     }
 }
 

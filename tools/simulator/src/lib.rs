@@ -2,7 +2,7 @@
 //!
 //! The simulator runs the production code for shards, partitions, the engine, the journal and request dispatch on one
 //! thread, with simulated disks, clocks and networks. [`run`] executes a [`Plan`] and returns its [`Outcome`]. A single
-//! seed determines the entire run. `tidemill sim` is the command-line interface, and `docs/internals/simulator.md`
+//! seed determines the entire run. `tidemill-lab sim` is the command-line interface, and `docs/internals/simulator.md`
 //! describes how to use it.
 //!
 //! ```text
@@ -74,6 +74,8 @@ mod world;
 pub use report::{Counts, Shares};
 pub use scenarios::{CLUSTER_SCENARIOS, LOSS_SCENARIOS, SCENARIOS, cluster_scenarios};
 pub use swarm::FAULTS_SECONDS;
+#[cfg(feature = "sabotage")]
+pub use tidemill_partition::sabotage;
 pub use trace::Trace;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -160,7 +162,7 @@ impl Plan {
 
     /// The command that repeats this run.
     pub fn command(&self) -> String {
-        let mut command = format!("tidemill sim --seed {} --seconds {}", self.seed, self.seconds);
+        let mut command = format!("tidemill-lab sim --seed {} --seconds {}", self.seed, self.seconds);
         if let Some(brokers) = self.brokers {
             command.push_str(&format!(" --brokers {brokers}"));
         }

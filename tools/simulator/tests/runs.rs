@@ -107,5 +107,5 @@ fn answers_before_the_flush_are_found() {
 #[test]
 fn a_run_prints_the_command_that_repeats_it() {
     let plan = Plan { scenario: Some("kill"), ..Plan::of_seed(7, 3) };
-    assert_eq!(plan.command(), "tidemill sim --seed 7 --seconds 3 --scenario kill");
+    assert_eq!(plan.command(), "tidemill-lab sim --seed 7 --seconds 3 --scenario kill");
 }

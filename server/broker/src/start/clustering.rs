@@ -55,7 +55,7 @@ fn shape_id(identity: &Identity) -> u64 {
 }
 
 /// See [`tidemill_net::discovery`].
-pub(super) fn name_id(identity: &Identity) -> u64 {
+fn name_id(identity: &Identity) -> u64 {
     cluster_id_of(&identity.cluster_name) ^ shape_id(identity)
 }
 

@@ -1,4 +1,4 @@
-//! Keeps a broker away from a cluster that runs below [`Level::OLDEST`], and raises a data directory to that level.
+//! Keeps a broker away from a cluster that runs below [`Level::OLDEST`], and raises a data directory from such a level.
 
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
@@ -10,57 +10,58 @@ use tidemill_core::level::Level;
 use tidemill_directory::DataDirectory;
 use tidemill_net::inquiry::accepts_earlier_release;
 
-use super::clustering::name_id;
 use crate::config::{Config, PeerTlsFiles};
 
-/// The remembered brokers and contact points that run below the lowest level.
-fn running_peers(config: &Config, directory: &DataDirectory) -> Result<Vec<String>, Fatal> {
-    let (identity, tls) =
-        (directory.identity(), config.cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?);
-    let (node, name_id) =
-        (identity.node_id.node(), if identity.is_candidate() { name_id(identity) } else { 0 });
+/// Fails if a remembered broker or a contact point runs this cluster below the lowest level.
+pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id: u64) -> Result<(), Fatal> {
+    let (node, tls) = (
+        directory.identity().node_id.node(),
+        config.cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?,
+    );
     let remembered = members_file::load(directory.path())
         .into_iter()
         .filter(|it| it.node != node)
         .map(|it| it.peer_address);
     let peers = BTreeSet::from_iter(remembered.chain(config.cluster.other_contact_points().cloned()));
     let probe = |peer: String| {
-        let (tls, cluster_id) = (tls.clone(), identity.cluster_id);
+        let tls = tls.clone();
         background::spawn("probe", move || {
             let mut addresses = peer.to_socket_addrs().into_iter().flatten();
-            addresses
-                .any(|it| accepts_earlier_release(it, tls.as_ref(), node, cluster_id, name_id))
-                .then_some(peer)
+            addresses.any(|it| accepts_earlier_release(it, tls.as_ref(), node, cluster_id)).then_some(peer)
         })
     };
     // They run at once, because each host that is down takes the whole timeout.
     let probes = peers.into_iter().map(probe).collect::<Result<Vec<_>, _>>();
     let probes = probes.map_err(|error| Fatal::new(ExitCode::Machine, error))?;
-    Ok(probes.into_iter().filter_map(|it| it.join().expect("a panic ends the process")).collect())
+    let earlier =
+        Vec::from_iter(probes.into_iter().filter_map(|it| it.join().expect("a panic ends the process")));
+    if earlier.is_empty() {
+        return Ok(());
+    }
+    let (peers, oldest) = (earlier.join(", "), Level::OLDEST);
+    let reason = format!(
+        "these brokers still use the formats of a release before {oldest}: {peers}; stop all brokers before you start this \
+         release, or first upgrade the cluster to {oldest} and run `tidemill cluster upgrade --finish`"
+    );
+    Err(Fatal::new(ExitCode::DataDirectory, reason))
 }
 
 /// Call this before anything is written in the current formats. After a refusal, the earlier release can still open the
 /// directory.
 pub(super) fn leave_behind(config: &Config, directory: &DataDirectory) -> Result<(), Fatal> {
-    let (identity, oldest) = (directory.identity(), Level::OLDEST);
-    if directory.has_peers() && (identity.level < oldest || identity.is_candidate()) {
-        let peers = running_peers(config, directory)?.join(", ");
-        if !peers.is_empty() {
-            let reason = format!(
-                "these brokers still use the formats of a release before {oldest}: {peers}; stop all brokers before you start \
-                 this release, or first upgrade the cluster to {oldest} and run `tidemill cluster upgrade --finish`"
-            );
-            return Err(Fatal::new(ExitCode::DataDirectory, reason));
-        }
+    let identity = directory.identity();
+    if identity.level >= Level::OLDEST {
+        return Ok(());
     }
-    if identity.level < oldest {
-        directory
-            .update(|it| it.level = oldest)
-            .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
-        tracing::info!(
-            "upgraded the data of release {}; releases before {oldest} can no longer open it",
-            identity.level
-        );
+    // With the newest level, the handshake refuses an earlier release that the check could not reach. A candidate has no data.
+    let level = if identity.is_candidate() { Level::OLDEST } else { Level::LATEST };
+    if directory.has_peers() && !identity.is_candidate() {
+        check_peers(config, directory, identity.cluster_id)?;
     }
+    directory.update(|it| it.level = level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
+    tracing::info!(
+        "upgraded the data of release {}; releases before {level} can no longer open it",
+        identity.level
+    );
     Ok(())
 }

@@ -19,6 +19,7 @@ use tidemill_partition::PartitionSettings;
 use tidemill_shard::reconciler::{Environment, Membership, Progress, Reconciler, ReplicaSpec};
 use tidemill_shard::{ShardError, ShardOrder};
 
+use super::earlier_release;
 use super::errors::no_thread;
 use super::loading::Receivers;
 use super::plan::{Plan, settings};
@@ -121,6 +122,10 @@ impl Environment for Broker {
 
     fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {
         let Membership { cluster_id, level, joined, record } = membership.clone();
+        if joined {
+            earlier_release::check_peers(&self.plan.config, &self.plan.directory, cluster_id)
+                .unwrap_or_else(|fatal| fatal.exit());
+        }
         self.update(|it| {
             (it.cluster_id, it.level, it.joined, it.bootstrap) = (cluster_id, level, joined, Some(record))
         })

@@ -55,8 +55,8 @@ impl History {
         read_finished(&running)?
             .iter()
             .for_each(|(position, document)| document.append_to(*position, &mut chunks));
-        for (number, is_legacy) in files.segments()? {
-            let segment = Segment::open(&files, &Summary::read(&files, number, is_legacy)?, &[])?;
+        for number in files.segments()? {
+            let segment = Segment::open(&files, &Summary::read(&files, number)?, &[])?;
             for block in 0..segment.block_count {
                 chunks.extend(segment.block(block)?.into_chunks()?);
             }

@@ -101,13 +101,23 @@ impl Files {
     }
 
     /// The name of a segment, relative to the directory.
-    pub fn segment_name(number: i64, is_legacy: bool) -> String {
-        format!("{ENDED}/{number:06}.{}", if is_legacy { "db" } else { "seg" })
+    pub fn segment_name(number: i64) -> String {
+        format!("{ENDED}/{number:06}.seg")
     }
 
     /// A segment.
-    pub fn segment(&self, number: i64, is_legacy: bool) -> PathBuf {
-        self.folder.join(Self::segment_name(number, is_legacy))
+    pub fn segment(&self, number: i64) -> PathBuf {
+        self.folder.join(Self::segment_name(number))
+    }
+
+    /// A segment that the store has yet to convert. Backups and the copies of other replicas can have such files too.
+    pub fn earlier_segment(&self, number: i64) -> PathBuf {
+        self.segment(number).with_extension("db")
+    }
+
+    /// Both paths that a segment can have.
+    pub fn segment_paths(&self, number: i64) -> [PathBuf; 2] {
+        [self.segment(number), self.earlier_segment(number)]
     }
 
     /// A group of segments.
@@ -172,16 +182,13 @@ impl Files {
     }
 
     /// Reverses [`Self::segment_name`].
-    pub fn segment_of(name: &str) -> Option<(i64, bool)> {
+    pub fn segment_of(name: &str) -> Option<i64> {
         segment_number(name.strip_prefix(ENDED)?.strip_prefix('/')?)
     }
 
-    /// The numbers of the segments, ascending, each with whether it is a legacy one.
-    pub fn segments(&self) -> io::Result<Vec<(i64, bool)>> {
-        let mut numbers: Vec<(i64, bool)> =
-            names(&self.ended())?.iter().filter_map(|name| segment_number(name)).collect();
-        numbers.sort_unstable();
-        Ok(numbers)
+    /// The numbers of the segments, including those that are not converted yet.
+    pub fn segments(&self) -> io::Result<BTreeSet<i64>> {
+        Ok(names(&self.ended())?.iter().filter_map(|name| segment_number(name)).collect())
     }
 
     /// The day files of release 0.2, oldest first.
@@ -213,9 +220,9 @@ impl Files {
     }
 }
 
-fn segment_number(name: &str) -> Option<(i64, bool)> {
-    let (number, suffix) = name.split_once('.').filter(|(_, suffix)| ["db", "seg"].contains(suffix))?;
-    Some((number.parse::<u32>().ok()?.into(), suffix == "db"))
+fn segment_number(name: &str) -> Option<i64> {
+    let (number, _) = name.split_once('.').filter(|(_, suffix)| ["db", "seg"].contains(suffix))?;
+    Some(number.parse::<u32>().ok()?.into())
 }
 
 fn names(folder: &Path) -> io::Result<Vec<String>> {
@@ -229,7 +236,7 @@ mod tests {
     #[test]
     fn a_foreign_name_cannot_leave_the_directory() {
         let files = Files::new("h".into(), Suspects::default());
-        assert_eq!(files.path_of(&Files::segment_name(17, false)), Some(files.segment(17, false)));
+        assert_eq!(files.path_of(&Files::segment_name(17)), Some(files.segment(17)));
         assert_eq!(files.path_of(RUNNING), Some(files.running()));
         for name in ["../open.db", "ended/../../1.db", "/etc/passwd", "ended1.db", ""] {
             assert_eq!(files.path_of(name), None, "{name}");

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_record::DEFAULT_TENANT;
 use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
@@ -27,8 +26,6 @@ pub trait Cluster: Send + Sync {
     fn tenant(&self, partition: PartitionId) -> Option<String>;
     /// The other brokers that may have the history of a partition.
     fn replicas(&self, partition: PartitionId) -> Vec<Box<dyn Replica>>;
-    /// The formats that all brokers can read.
-    fn level(&self) -> Level;
 }
 
 /// The history. Clones share their state.

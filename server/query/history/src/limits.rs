@@ -19,7 +19,7 @@ pub const PREVIEW_BYTES_MAX: usize = 8191;
 pub const ARCHIVED_INSTANCE_BYTES_MAX: i64 = 16 << 20;
 /// A partition's share of the disk is divided into about this many segments.
 pub const SEGMENTS_PER_SHARE: u64 = 32;
-/// The bounds of a segment's size. Except for legacy segments, this is the size of its instances in memory.
+/// The bounds of the size that a segment's instances have in memory.
 pub const ARCHIVE_SEGMENT_BYTES: (u64, u64) = (1 << 20, 256 << 20);
 
 /// Entries of the audit log. The oldest ones are removed first. Each takes about 400 bytes on disk.
@@ -61,7 +61,6 @@ pub(crate) struct Sizes {
     pub run_blocks: u32,
     /// A segment is sealed when its instances had this size in memory.
     pub segment_weight: u64,
-    pub legacy_segment_bytes: u64,
     /// The segments of a group, and the groups of a larger one.
     pub group_size: i64,
     /// The memory for finished instances that wait to be written.
@@ -87,7 +86,6 @@ impl Sizes {
         value_page_bytes: 1 << 10,
         run_blocks: 2,
         segment_weight: 16 << 10,
-        legacy_segment_bytes: 32 << 10,
         group_size: 2,
         tail_bytes: 24 << 10,
         page_bytes: 256 << 10,

@@ -104,21 +104,18 @@ pub fn apply_stored(document: &mut Document, connection: &Connection, instance: 
 }
 
 impl Draft {
-    /// Writes the changed items to their table, or applies them to the variables of recent instances. Without `has_table`,
-    /// all of them are applied. It must be called in a transaction.
-    pub fn write_items(&mut self, stored: &Stored<'_>, has_table: bool) -> rusqlite::Result<()> {
+    /// Writes the changed items to their table, or applies them to the variables of recent instances.
+    /// It must be called in a transaction.
+    pub fn write_items(&mut self, stored: &Stored<'_>) -> rusqlite::Result<()> {
         let connection = stored.connection;
-        // A copy from another replica can have items before this broker knows that the upgrade is finished.
-        let has_items = exist(connection)?;
-        let has_table = has_table || has_items;
-        if has_items {
+        if exist(connection)? {
             let mut deletion = connection.prepare_cached("DELETE FROM main.list_item WHERE variable = ?")?;
             self.replaced.iter().try_for_each(|key| deletion.execute([key]).map(drop))?;
         }
         for (key, Items { instance, changes }) in std::mem::take(&mut self.items) {
             let changes =
                 changes.iter().filter_map(|(index, json)| Some((*index, serde_json::from_str(json).ok()?)));
-            let is_stored = has_table && instance <= stored.key_max && !stored.recent.contains(instance);
+            let is_stored = instance <= stored.key_max && !stored.recent.contains(instance);
             if is_stored {
                 let mut insertion =
                     connection.prepare_cached("INSERT OR REPLACE INTO main.list_item VALUES (?, ?, ?, ?)")?;

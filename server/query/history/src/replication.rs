@@ -16,13 +16,14 @@ use tidemill_core::ids::PartitionId;
 use tidemill_pages::{Database, Mount, Snapshot};
 use tidemill_sinks::SinkPosition;
 
-use crate::archive::{Segment, Summary, manifest};
+use crate::archive::{Format, Segment, Summary, manifest};
 use crate::database::{self, unless_missing};
 use crate::files::{DEFINITIONS, Files, RUNNING};
 use crate::gate::{Catalog, Gate};
 use crate::recent::Page;
 use crate::status::Status;
-use crate::store::marks::{LEGACY_VERSION, Marks, UNKNOWN, VERSION};
+use crate::store::marks::{Marks, UNKNOWN, VERSION};
+use crate::store::migration::SEGMENTS_VERSION;
 use crate::store::saved::{self, Saved};
 
 /// Lists the files of a complete copy in `incoming/`.
@@ -44,10 +45,7 @@ pub struct HistoryFile {
 
 impl HistoryFile {
     fn of(segment: &Summary) -> Self {
-        Self {
-            name: Files::segment_name(segment.number, segment.is_legacy()),
-            fingerprint: Some(segment.fingerprint()),
-        }
+        Self { name: Files::segment_name(segment.number), fingerprint: Some(segment.fingerprint()) }
     }
 }
 
@@ -94,26 +92,23 @@ struct Unsaved {
 
 impl Unsaved {
     fn add_to(self, snapshot: Snapshot) -> rusqlite::Result<Snapshot> {
-        let (running, mut saved, is_current) =
-            (Database::fork(snapshot, FORK_BYTES)?, Saved::default(), self.marks.version == VERSION);
+        let (running, mut saved) = (Database::fork(snapshot, FORK_BYTES)?, Saved::default());
         running.execute_batch("DELETE FROM main.redo_recent")?;
         self.recent
             .iter()
             .flat_map(|page| page.documents())
-            .try_for_each(|(key, it)| saved.save(&running, key, it, is_current))?;
-        saved.save_tail(&running, &self.tail, is_current)?;
-        if is_current {
-            manifest::reset(&running)?;
-            self.segments
-                .iter()
-                .try_for_each(|summary| manifest::write(&running, summary.number, Some(summary)))?;
-        }
+            .try_for_each(|(key, it)| saved.save(&running, key, it))?;
+        saved.save_tail(&running, &self.tail)?;
+        manifest::reset(&running)?;
+        self.segments
+            .iter()
+            .try_for_each(|summary| manifest::write(&running, summary.number, Some(summary)))?;
         self.marks.write(&running).and_then(|()| running.commit())
     }
 }
 
 fn by_name(segments: impl Iterator<Item = Arc<Summary>>) -> BTreeMap<String, Arc<Summary>> {
-    segments.map(|it| (Files::segment_name(it.number, it.is_legacy()), it)).collect()
+    segments.map(|it| (Files::segment_name(it.number), it)).collect()
 }
 
 impl Export {
@@ -147,21 +142,21 @@ impl Export {
         // The file may have just been created.
         let marks =
             if running.table_exists(None, "mark")? { Marks::read(&running)? } else { Marks::default() };
-        if !(LEGACY_VERSION..=VERSION).contains(&marks.version) {
+        if !(SEGMENTS_VERSION..=VERSION).contains(&marks.version) {
             return Ok(None);
         }
         let pinned = [Some(snapshot), Some(Snapshot::open(&files.definitions())?)];
         let listed = (marks.version == VERSION && marks.archive_from != UNKNOWN)
             .then(|| manifest::read(&running))
             .transpose()?;
+        let segments = files.segments().map_err(database::io_error)?;
+        if segments.iter().any(|number| files.earlier_segment(*number).exists())
+            || listed.iter().flatten().any(|it| it.format == Format::Earlier)
+        {
+            return Err(database::io_error("its segments are not converted to the current format yet"));
+        }
         // If retention has just removed it, the status does not depend on it.
-        let unlisted = || {
-            files
-                .segments()
-                .ok()?
-                .first()
-                .and_then(|(number, is_legacy)| Summary::read(&files, *number, *is_legacy).ok())
-        };
+        let unlisted = || Summary::read(&files, *segments.first()?).ok();
         let oldest = listed.as_ref().map_or_else(unlisted, |listed| listed.first().cloned());
         let of_tail = || Some(saved::read_finished(&running).ok()?.values().next()?.ended_ms());
         let status = Status::of(
@@ -175,8 +170,7 @@ impl Export {
     /// Whether retention has removed a listed segment since the copy started. A checkpoint records that before the file goes.
     pub fn has_expired(&self, name: &str) -> bool {
         let marks = || Marks::read(&Mount::new(Snapshot::open(&self.files.running())?).connect()?);
-        Files::segment_of(name)
-            .is_some_and(|(number, _)| marks().is_ok_and(|marks| number < marks.first_segment))
+        Files::segment_of(name).is_some_and(|number| marks().is_ok_and(|marks| number < marks.first_segment))
     }
 
     /// The files, in the order in which they must be read.
@@ -207,13 +201,6 @@ impl Export {
                 None => snapshot.to_file(),
             };
         }
-        if let Some((number, true)) = Files::segment_of(name) {
-            self.files.watch(&path, Summary::read(&self.files, number, true)).map_err(io::Error::other)?;
-            return temporary_copy(
-                &database::open_existing(&path).map_err(io::Error::other)?,
-                &self.files.temporary(),
-            );
-        }
         let Some(listed) = self.listed.as_ref().and_then(|listed| listed.get(name)) else {
             return File::open(path);
         };
@@ -240,7 +227,7 @@ fn present(files: &Files) -> io::Result<impl Iterator<Item = rusqlite::Result<Hi
     Ok(files
         .segments()?
         .into_iter()
-        .map(|(number, is_legacy)| Summary::read(files, number, is_legacy).map(|it| HistoryFile::of(&it))))
+        .map(|number| Summary::read(files, number).map(|it| HistoryFile::of(&it))))
 }
 
 /// Copies a database to a path, opens the copy and unlinks it.
@@ -314,10 +301,10 @@ pub(crate) fn finish_copy(files: &Files, gate: &Gate) -> io::Result<()> {
     let manifest = fs::read(incoming.folder().join(MANIFEST)).ok();
     if let Some(listed) = manifest.and_then(|bytes| serde_json::from_slice::<Vec<HistoryFile>>(&bytes).ok()) {
         gate.write().databases = None;
-        let names = BTreeSet::from_iter(listed.iter().map(|file| &file.name));
-        for (number, is_legacy) in files.segments()? {
-            if !names.contains(&Files::segment_name(number, is_legacy)) {
-                database::remove(&files.segment(number, is_legacy))?;
+        let paths = BTreeSet::from_iter(listed.iter().filter_map(|file| files.path_of(&file.name)));
+        for path in files.segments()?.into_iter().flat_map(|number| files.segment_paths(number)) {
+            if !paths.contains(&path) {
+                database::remove(&path)?;
             }
         }
         for HistoryFile { name, .. } in &listed {
@@ -366,7 +353,8 @@ impl Import {
             marks.set_place(SinkPosition { chain: None, ..marks.place() });
             // Retention may have removed the oldest segments during the backup.
             let listed = if marks.version == VERSION { manifest::read(&running)? } else { Vec::new() };
-            for expired in listed.iter().take_while(|summary| !summary.path(&self.0).exists()) {
+            let restored = self.0.segments().map_err(database::io_error)?;
+            for expired in listed.iter().take_while(|summary| !restored.contains(&summary.number)) {
                 marks.expire(expired, expired.times().map(|(_, last_ms)| last_ms.min(marks.last_ms)));
                 manifest::write(&running, expired.number, None)?;
             }

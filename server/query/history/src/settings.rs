@@ -101,7 +101,6 @@ impl Settings {
             run_blocks: 16,
             // Rows usually shrink to less than a quarter. The index of the growing segment is in memory.
             segment_weight: (4 * segment_bytes).min(16 * buffer as u64).clamp(segment_min, segment_max),
-            legacy_segment_bytes: segment_bytes.clamp(segment_min, segment_max),
             group_size: 16,
             tail_bytes: (memory / HISTORY_MEMORY_DIVISOR).clamp(1 << 20, 64 << 20) as usize,
             page_bytes: (memory / HISTORY_MEMORY_DIVISOR).clamp(2 << 20, 64 << 20) as usize,

@@ -42,7 +42,7 @@ impl History {
             let segments = files
                 .segments()?
                 .into_iter()
-                .map(|(number, is_legacy)| files.segment(number, is_legacy))
+                .flat_map(|number| files.segment_paths(number))
                 .chain(files.groups()?);
             let paths = segments.chain(files.day_files()?).chain([files.definitions(), files.running()]);
             bytes += paths.map(|path| file_bytes(&path)).sum::<u64>();

@@ -1,10 +1,7 @@
 //! Reports of running instances are the same with and without age slots.
 
-use std::sync::Arc;
-
 use serde_json::{Value as Json, json};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
 use tidemill_core::random::Random;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::History;
@@ -13,7 +10,7 @@ use tidemill_record::compose_key;
 use tidemill_sinks::OpenSink;
 
 use crate::crowd::{Crowd, Size};
-use crate::recent::{AtLevel, row_count};
+use crate::recent::{row_count, without_memory};
 use crate::streams::{Folder, Log, START_MS, json_of, respond, search, settings, settle};
 
 fn report(history: &History, process: &Json) -> Json {
@@ -40,11 +37,8 @@ fn slots_follow_starts_ends_and_migrations() {
         let (clock, time) = Clock::simulated(Timestamp(START_MS));
         let mut own = settings(&folders[0].0);
         own.is_tiny = is_tiny;
-        let histories = [
-            History::new(own, clock.clone()),
-            History::new(settings(&folders[1].0), clock.clone())
-                .with_cluster(Arc::new(AtLevel(Level::of_release("0.3.0")))),
-        ];
+        let histories =
+            [History::new(own, clock.clone()), History::new(without_memory(&folders[1]), clock.clone())];
         let mut stores = histories.each_ref().map(|it| it.open(PartitionId::FIRST).unwrap());
         let (mut log, mut random, mut running) = (Log::new(PartitionId::FIRST), Random::new(7), Vec::new());
         ["activate_many", "multi_large"].into_iter().for_each(|name| log.append(name));

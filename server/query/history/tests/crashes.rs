@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use rusqlite::Connection;
 use tidemill_core::ids::PartitionId;
-use tidemill_search::SearchError;
 use tidemill_sinks::{Gap, OpenSink};
 
 use crate::crowd::{Crowd, Size};
@@ -61,32 +60,6 @@ fn existing_files_gain_appended_columns() {
         log.feed(&mut history(&folder.0).open(PartitionId::FIRST).unwrap());
     }
     assert_same(&older.0, &whole.0);
-}
-
-#[test]
-fn a_corrupt_legacy_segment_is_found_by_a_search_and_written_again() {
-    let (damaged, whole) = (Folder::new("damaged-day"), Folder::new("sound-day"));
-    let log = log();
-    log.feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
-    let history = crate::recent::rows_only(&damaged);
-    log.feed(&mut history.open(PartitionId::FIRST).unwrap());
-    let segment = damaged.0.join("1/ended/000000.db");
-    let mut store = history.open(PartitionId::FIRST).unwrap();
-    // SQLite's own check does not notice this.
-    Connection::open(&segment)
-        .unwrap()
-        .execute("UPDATE chunk SET data = substr(data, 1, length(data) - 5)", [])
-        .unwrap();
-    let answer = crate::streams::respond(&history, "POST", "variables/search", "");
-    assert!(matches!(answer, Err(SearchError::Corrupt(_))), "{answer:?}");
-    assert!(store.needs_repair() && store.repair(1));
-    drop(store);
-    let mut store = crate::files::repaired(&history, 1);
-    assert_eq!(store.acknowledged().index, 0);
-    log.feed(&mut store);
-    drop(store);
-    assert!(segment.with_extension("db.damaged").exists());
-    assert_same(&damaged.0, &whole.0);
 }
 
 /// No test of its own: the process that others kill.

@@ -2,16 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::{History, Mode};
 use tidemill_search::SearchError;
 use tidemill_sinks::{OpenSink, Sink};
 
-use crate::recent::AtLevel;
 use crate::streams::{Folder, Log, START_MS, all_streams, json_of, respond, settings, settle};
 
 /// The files of the archive with a suffix.
@@ -138,18 +135,6 @@ fn a_segment_with_other_rows_is_repaired() {
     fs::copy(&segments[0], &segments[1]).unwrap();
     log.feed(&mut repaired(&history, 1));
     assert!(everything(&history).unwrap() == expected);
-}
-
-#[test]
-fn a_legacy_segment_with_a_partial_page_is_neither_copied_nor_read() {
-    let (folder, mut log) = (Folder::new("partial-page"), Log::new(PartitionId::FIRST));
-    all_streams().iter().step_by(12).for_each(|name| log.append(name));
-    let history = crate::streams::history(&folder.0);
-    log.feed(&mut repaired(&history.clone().with_cluster(Arc::new(AtLevel(Level::of_release("0.4.0")))), 1));
-    let path = paths(&folder, "db").remove(0);
-    truncate(&path, path.metadata().unwrap().len() - 1);
-    assert!(history.export(PartitionId::FIRST).unwrap().unwrap().read("ended/000000.db").is_err());
-    assert!(matches!(everything(&history), Err(SearchError::Corrupt(_))));
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod backfill;
 mod crashes;
 mod files;
 mod filters;
+mod migration;
 mod parts;
 mod recent;
 mod replication;

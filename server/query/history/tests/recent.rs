@@ -1,13 +1,10 @@
 //! A history that keeps running instances in memory must behave like one that stores all of them as rows.
 
-use std::sync::Arc;
-
 use serde_json::{Value as Json, json};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::limits::RECENT_TIME_MAX;
-use tidemill_history::{Cluster, History, Replica};
+use tidemill_history::{History, Settings};
 use tidemill_record::compose_key;
 use tidemill_search::rfc3339;
 use tidemill_sinks::{OpenSink, Sink};
@@ -30,26 +27,15 @@ const ENTITIES: [&str; 9] = [
     "correlated-message-subscriptions",
 ];
 
-/// A cluster that has agreed on a feature level.
-pub struct AtLevel(pub Level);
-
-impl Cluster for AtLevel {
-    fn tenant(&self, _: PartitionId) -> Option<String> {
-        None
-    }
-
-    fn replicas(&self, _: PartitionId) -> Vec<Box<dyn Replica>> {
-        Vec::new()
-    }
-
-    fn level(&self) -> Level {
-        self.0
-    }
+/// Without memory, a history has no recent instances.
+pub fn without_memory(folder: &Folder) -> Settings {
+    let mut settings = settings(&folder.0);
+    settings.memory_bytes = 0;
+    settings
 }
 
-/// A history that has no recent instances, and legacy segments.
 pub fn rows_only(folder: &Folder) -> History {
-    history(&folder.0).with_cluster(Arc::new(AtLevel(Level::of_release("0.3.0"))))
+    History::new(without_memory(folder), Clock::system())
 }
 
 pub fn row_count(folder: &Folder, table: &str) -> i64 {

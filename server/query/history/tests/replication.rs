@@ -45,10 +45,6 @@ impl Cluster for Peer {
     fn replicas(&self, _: PartitionId) -> Vec<Box<dyn Replica>> {
         vec![Box::new(Self(self.0.clone(), self.1.clone(), Mutex::default(), self.3.clone()))]
     }
-
-    fn level(&self) -> tidemill_core::level::Level {
-        tidemill_core::level::Level::LATEST
-    }
 }
 
 fn feed_up_to(log: &Log, store: &mut Box<dyn Sink>, index: u64) {

@@ -1,32 +1,19 @@
 //! Results depend neither on the sizes of blocks, segments and buffers, nor on the progress of the background work.
 
-use std::sync::Arc;
-
 use serde_json::json;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
 use tidemill_sinks::OpenSink;
 
 use crate::crashes::{assert_same, log};
 use crate::files::paths;
-use crate::recent::{AtLevel, assert_same_responses};
+use crate::recent::assert_same_responses;
 use crate::streams::{Folder, history, search, settle, tiny};
 
 /// The reference keeps everything in memory, so it uses no column, index or rollup.
 #[test]
-fn an_upgraded_archive_with_deletions_equals_the_rows_in_memory() {
-    let (folders, mut log) = (["in-memory", "tiny-upgraded"].map(Folder::new), log());
+fn an_archive_with_deletions_equals_the_rows_in_memory() {
+    let (folders, mut log) = (["in-memory", "tiny-archive"].map(Folder::new), log());
     let (reference, archived) = (history(&folders[0].0), tiny(&folders[1].0));
-    let rest = log.entries.split_off(log.entries.len() / 4);
-    log.feed(
-        &mut archived
-            .clone()
-            .with_cluster(Arc::new(AtLevel(Level::of_release("0.4.0"))))
-            .open(PartitionId::FIRST)
-            .unwrap(),
-    );
-    assert!(paths(&folders[1], "db").len() > 1 && paths(&folders[1], "seg").is_empty());
-    log.entries.extend(rest);
     let mut stores = [&reference, &archived].map(|history| history.open(PartitionId::FIRST).unwrap());
     log.feed(&mut stores[1]);
     log.batches(stores[0].acknowledged(), 50).for_each(|batch| stores[0].deliver(&batch).unwrap());

@@ -6,17 +6,12 @@ use tidemill_history::History;
 use tidemill_search::Visibility;
 
 use crate::crowd::{Crowd, Size};
-use crate::recent::AtLevel;
+use crate::recent::without_memory;
 use crate::streams::{Folder, START_MS, json_of, respond, search, settings};
 
 fn filled(folder: &Folder, clock: &Clock, is_stored: bool) -> History {
-    let level = if is_stored {
-        tidemill_core::level::Level::of_release("0.3.0")
-    } else {
-        tidemill_core::level::Level::LATEST
-    };
     let history =
-        History::new(settings(&folder.0), clock.clone()).with_cluster(std::sync::Arc::new(AtLevel(level)));
+        History::new(if is_stored { without_memory(folder) } else { settings(&folder.0) }, clock.clone());
     // The running instances start around the end of a quarter hour.
     Crowd::fill(
         &history,

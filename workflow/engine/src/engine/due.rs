@@ -78,12 +78,8 @@ impl Engine {
             .chain(self.next_permit_resend_ms())
             .chain(self.next_batch_ms())
             .chain(self.next_growth_ms())
-            .chain(self.due_reopening().map(|_| 0))
             .chain(self.due_repair().map(|_| 0))
-            .chain(
-                (self.due_dead_end_scan().is_some() || !self.dead_end_checks.postponed.is_empty())
-                    .then_some(0),
-            )
+            .chain((self.is_migration_due() || !self.dead_end_checks.postponed.is_empty()).then_some(0))
             .min()
     }
 
@@ -92,7 +88,6 @@ impl Engine {
         let state = &self.state;
         let indexes = [&state.due_timers, &state.deadlines, &state.backoffs, &state.message_deadlines];
         indexes.into_iter().filter_map(|index| index.first()).any(|(at_ms, _)| at_ms <= shown_ms)
-            || state.due_buckets.first().is_some_and(|(at_ms, ..)| at_ms <= shown_ms)
             || state.due_pools.first().is_some_and(|(at_ms, _)| at_ms <= shown_ms)
             || self.has_pending()
     }
@@ -122,10 +117,7 @@ impl Engine {
         });
         if !self.missing.is_empty() {
             let shown_ms = self.state.shown_time().at(now_ms);
-            let mut candidates = Vec::new();
-            if let Some(scan) = self.due_dead_end_scan() {
-                scan.next_slice(&self.state, |key| candidates.push(key));
-            }
+            let candidates = self.migration_candidates();
             let limit = job_limits::next_unsettled(&self.state, &self.config);
             let repaired = self.due_repair().into_iter().flat_map(|cursor| cursor.items(&self.state));
             let repaired =
@@ -174,16 +166,15 @@ impl Engine {
         {
             self.run_batch_operations(&mut log, effects);
         }
-        let reopen_from = self.continue_reopening(&mut log, effects);
         let repair_cursor = self.continue_repair(&mut log, effects);
-        let scan = self.continue_dead_end_scan(&mut log, effects);
+        let migration = self.continue_migration(&mut log, effects);
         let checks = &mut self.dead_end_checks;
         checks.noted.extend(&checks.postponed);
         let postponed_count = checks.postponed.len();
         self.mark_dead_ends(&mut log, effects);
         let processed = self.end_entry(&log);
         self.dead_end_checks.postponed.drain(..postponed_count);
-        (self.dead_end_scan, self.reopen_from, self.repair_cursor) = (scan, reopen_from, repair_cursor);
+        (self.migration, self.repair_cursor) = (migration, repair_cursor);
         self.timer_shares.end();
         for SweptTimer { timer, held_for } in self.swept_timers.drain(..) {
             self.backlog.held.note_swept(timer, held_for.is_some());

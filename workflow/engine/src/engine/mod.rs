@@ -5,7 +5,6 @@ mod batch_items;
 mod batch_operations;
 mod compilation;
 mod counters;
-mod dead_end_scan;
 mod dead_ends;
 mod dry_run;
 mod due;
@@ -13,12 +12,12 @@ mod held_inputs;
 mod in_flight;
 mod leftovers;
 mod memory;
+mod migration;
 mod missing_rows;
 mod order;
 mod preemption;
 mod push;
 mod query;
-mod reopening;
 mod replay;
 mod resend;
 mod rewind;
@@ -133,10 +132,7 @@ pub struct Engine {
     may_cross_instances: bool,
     timer_shares: timer_shares::TimerShares,
     dead_end_checks: dead_ends::DeadEndChecks,
-    /// `None` unless a scan was started and is incomplete.
-    dead_end_scan: Option<dead_end_scan::DeadEndScan>,
-    /// The cursor of the scan in `reopening.rs`.
-    reopen_from: Option<(i64, i64)>,
+    migration: migration::Migration,
     repair_cursor: rewind::RepairCursor,
     /// Not stored.
     memory_limits: MemoryLimits,
@@ -223,8 +219,7 @@ impl Engine {
             may_cross_instances: false,
             timer_shares: timer_shares::TimerShares::default(),
             dead_end_checks: dead_ends::DeadEndChecks::default(),
-            dead_end_scan: None,
-            reopen_from: None,
+            migration: migration::Migration::default(),
             repair_cursor: rewind::RepairCursor::START,
             memory_limits: MemoryLimits::NONE,
             earliest_timer_ms: i64::MIN,

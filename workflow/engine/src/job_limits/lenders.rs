@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tidemill_record::{PermitTable, TopicStage};
 
 use super::member::Grant;
-use super::settings::{self, DEFAULT_BURST_MS, LIMIT, Settings};
+use super::settings::{self, LIMIT, Settings};
 use super::{Changes, Items};
 use crate::context::Context;
 use crate::limits::PERMIT_ITEMS_MAX;
@@ -52,7 +52,7 @@ impl Plan {
         own: &Settings<'_>,
         named: &BTreeMap<&str, Settings<'_>>,
     ) -> Option<Self> {
-        let [of_type, of_key] = settings::validate(own, DEFAULT_BURST_MS).expect(VALID);
+        let [of_type, of_key] = settings::validate(own).expect(VALID);
         let policy = format!("{first_partition}/{job_type}");
         let mut rules = BTreeMap::from([(
             TYPE,
@@ -69,7 +69,7 @@ impl Plan {
             );
         }
         for (name, shared) in named.iter().filter(|_| concurrency > 0 || own.contains_key(LIMIT)) {
-            let [limit, _] = settings::validate(shared, DEFAULT_BURST_MS).expect(VALID);
+            let [limit, _] = settings::validate(shared).expect(VALID);
             let shared_rule =
                 rule(&format!("limit {name}"), NAMED_STAGE, limit, shared.contains_key("paused"));
             if own.get(LIMIT) == Some(name) {

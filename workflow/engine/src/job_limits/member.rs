@@ -6,7 +6,7 @@ use tidemill_record::value::JobKey;
 use tidemill_record::{LimitPhase, PermitMode, PermitTable};
 
 use super::holders::LingerRow;
-use super::{Changes, Items, Reports, compat, keys};
+use super::{Changes, Items, Reports, keys, migration};
 use crate::applier::permit_accounts::{demand, rank, request_mark};
 use crate::context::Context;
 use crate::limits::{
@@ -193,7 +193,7 @@ pub(super) fn close(
 ) {
     let ids = accounts_from(context.state, (limit.id, i64::MIN));
     ids.iter().for_each(|id| drop_account(context.state, changes, *id, Some(report)));
-    if ids.len() < PERMIT_ITEMS_MAX && compat::hand_over(context, changes, &limit, report) {
+    if ids.len() < PERMIT_ITEMS_MAX && migration::hand_over(context, changes, &limit, report) {
         changes.put_limit(context.state, &LimitRow { phase: LimitPhase::Retired, ..limit });
     }
 }

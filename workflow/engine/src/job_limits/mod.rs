@@ -15,12 +15,12 @@
 //!
 //! All other work is done by CONTINUE commands in bounded steps. They depend only on the state, so a new leader resumes them.
 
-mod compat;
 pub mod holders;
 pub mod keys;
 pub mod lenders;
 mod loans;
 mod member;
+pub mod migration;
 mod scheduler;
 pub mod settings;
 pub mod stored;
@@ -43,7 +43,6 @@ use crate::context::{Context, Outcome};
 use crate::limits::{PERMIT_ROWS_REMOVED_MAX, PERMIT_STALL_MS};
 use crate::processor::{Processor, decode, job_policy};
 use crate::state::{AccountId, Counter, LimitRow, LinkRow, PENDING_RENEWAL, State, WHOLE_LIMIT};
-use crate::table::Ordered;
 use scheduler::Scheduler;
 
 /// The partition that lends permits.
@@ -93,8 +92,6 @@ struct Changes {
     items: Items,
     /// The job types whose workers may find jobs now.
     woken: Vec<u128>,
-    /// Whether a limit of release 0.4 has to be replaced.
-    requests_renewal: bool,
 }
 
 impl Changes {
@@ -134,9 +131,6 @@ impl Changes {
     fn finish(self, context: &mut Context<'_, '_, '_>) {
         context.event_with(-1, VALUE_TYPE, JobPermitIntent::Updated, &self.items.value(), |_| {});
         self.woken.into_iter().for_each(|job_type| wake(context, job_type));
-        if self.requests_renewal {
-            job_policy::request_renewal(context);
-        }
     }
 }
 
@@ -181,12 +175,12 @@ pub fn next_step_ms(state: &State, config: &EngineConfig) -> Option<i64> {
     if next_unsettled(state, config).is_some()
         || loans::is_due(state, config)
         || !state.dropped_lenders.is_empty()
-        || [&state.unsent_loans, &state.unsent_credits].iter().any(|it| next_receiver(state, it, 0).is_some())
+        || next_receiver(state, 0).is_some()
     {
         return Some(0);
     }
     let report = state.due_accounts.first().filter(|_| can_report(state, config));
-    let times = report.into_iter().chain(state.due_buckets.first()).map(|(at_ms, ..)| at_ms);
+    let times = report.into_iter().map(|(at_ms, ..)| at_ms);
     times
         .chain(
             state
@@ -210,7 +204,7 @@ pub fn next_unsettled(state: &State, config: &EngineConfig) -> Option<LimitRow> 
     let ready = limits.filter(|limit| match limit.phase {
         _ if limit.is_recalling => true,
         LimitPhase::Counting | LimitPhase::Closing => can_report(state, config),
-        LimitPhase::Counted => compat::can_open(state, config, limit),
+        LimitPhase::Counted => false,
         LimitPhase::Keying | LimitPhase::Active | LimitPhase::Retired => true,
     });
     // A limit is closed before its successor is counted. The order of the other phases puts long work last.
@@ -244,7 +238,7 @@ fn run_step(context: &mut Context<'_, '_, '_>, _: &[u8]) -> Outcome {
             _ if limit.is_recalling => member::recall(context.state, &mut changes, limit),
             LimitPhase::Closing => member::close(context, &mut changes, limit, report),
             LimitPhase::Counting => member::count_activated(context, &mut changes, limit, report),
-            LimitPhase::Counted => compat::open(context, &mut changes, limit),
+            LimitPhase::Counted => unreachable!("it waits for a grant"),
             LimitPhase::Keying | LimitPhase::Active => keys::assign_next(context, &mut changes, limit),
             LimitPhase::Retired => {
                 changes.mark(
@@ -279,16 +273,9 @@ fn exchange(context: &mut Context<'_, '_, '_>, changes: &mut Changes, mut report
         JobPermitIntent::Report,
         &reports.to_first_partition,
     );
-    compat::refill_buckets(context, changes);
-    let mut from = 0;
-    while let Some(partition) = next_receiver(context.state, &context.state.unsent_loans, from) {
-        let grants = compat::take_grants(context, changes, partition);
-        send(context, changes, partition, JobPermitIntent::Grant, &grants);
-        from = partition + 1;
-    }
     Scheduler::run(context, changes, |scheduler| scheduler.take_due());
     let mut from = 0;
-    while let Some(partition) = next_receiver(context.state, &context.state.unsent_credits, from) {
+    while let Some(partition) = next_receiver(context.state, from) {
         let grants = lenders::take_grants(context, changes, partition);
         send(context, changes, partition, JobPermitIntent::Grant, &grants);
         from = partition + 1;
@@ -296,9 +283,9 @@ fn exchange(context: &mut Context<'_, '_, '_>, changes: &mut Changes, mut report
 }
 
 /// The first partition from `from` on that has unsent grants and can get a message.
-fn next_receiver(state: &State, unsent: &Ordered<(i64, i64, i64)>, mut from: i64) -> Option<i64> {
+fn next_receiver(state: &State, mut from: i64) -> Option<i64> {
     loop {
-        let (partition, ..) = unsent.first_from((from, 0, i64::MIN))?;
+        let (partition, ..) = state.unsent_credits.first_from((from, 0, i64::MIN))?;
         if state.is_permit_link_free(partition) {
             return Some(partition);
         }
@@ -373,11 +360,11 @@ fn deliver<'i>(
                 &Value::take(item.row).unwrap_or_default(),
             );
         } else if !limit.is_scheduled() {
-            compat::take_report(
+            migration::charge(
                 context,
                 changes,
-                limit,
-                (item.key_hash, from),
+                &limit,
+                (limit.id, item.key_hash),
                 &Value::take(item.row).unwrap_or_default(),
             );
         }

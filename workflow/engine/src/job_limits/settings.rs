@@ -21,9 +21,7 @@ pub const HOST_CONCURRENCY: &str = "hostConcurrency";
 /// The setting with the comma-separated hosts of a named limit.
 pub const HOSTS: &str = "hosts";
 /// The default burst is the number of activations that the rate allows in this time, ms. Workers pause between their polls.
-pub const DEFAULT_BURST_MS: i64 = 1_000;
-/// The default burst period for the limits of release 0.4, ms.
-pub const EARLIER_BURST_MS: i64 = 100;
+const DEFAULT_BURST_MS: i64 = 1_000;
 const RATE_PERIOD_MS_MAX: i64 = 7 * 24 * 3_600_000;
 
 /// The settings of one policy.
@@ -62,7 +60,7 @@ pub(crate) fn host_concurrency(settings: &Settings<'_>) -> Result<i64, String> {
 ///
 /// # Errors
 /// The name of an invalid setting, and its valid values.
-pub(crate) fn validate(settings: &Settings<'_>, burst_ms: i64) -> Result<[Option<LimitRow>; 2], String> {
+pub(crate) fn validate(settings: &Settings<'_>) -> Result<[Option<LimitRow>; 2], String> {
     let mut retries = RetryPolicy::default();
     for (name, text) in settings {
         if text.len() > JOB_SETTING_BYTES_MAX {
@@ -80,8 +78,7 @@ pub(crate) fn validate(settings: &Settings<'_>, burst_ms: i64) -> Result<[Option
         return Err(invalid("paused", text, "true or false"));
     }
     hosts(settings).and(host_concurrency(settings))?;
-    let (type_limit, key_limit) =
-        (limit(settings, TYPE_LIMIT, burst_ms)?, limit(settings, KEY_LIMIT, burst_ms)?);
+    let (type_limit, key_limit) = (limit(settings, TYPE_LIMIT)?, limit(settings, KEY_LIMIT)?);
     match settings.get("key").map(|text| PropertyText::new(text)) {
         Some(key) if !key.is_expression() => {
             return Err(invalid("key", key.source(), "a FEEL expression such as =customerId"));
@@ -114,11 +111,7 @@ fn count(settings: &Settings<'_>, name: &str) -> Result<Option<i64>, String> {
     settings.get(name).map(parse).transpose()
 }
 
-fn limit(
-    settings: &Settings<'_>,
-    [concurrency, rate, burst]: [&str; 3],
-    burst_ms: i64,
-) -> Result<LimitRow, String> {
+fn limit(settings: &Settings<'_>, [concurrency, rate, burst]: [&str; 3]) -> Result<LimitRow, String> {
     require(settings, &[burst], rate)?;
     let mut limit =
         LimitRow { concurrency: count(settings, concurrency)?.unwrap_or(0), ..LimitRow::default() };
@@ -126,7 +119,7 @@ fn limit(
         let expected = "a positive number per period of at most a week, such as 10/s, 600/min or 5/30s";
         (limit.rate_count, limit.rate_period_ms) =
             parse_rate(text).ok_or_else(|| invalid(rate, text, expected))?;
-        let default = (limit.rate_count * burst_ms - 1) / limit.rate_period_ms + 1;
+        let default = (limit.rate_count * DEFAULT_BURST_MS - 1) / limit.rate_period_ms + 1;
         limit.burst = count(settings, burst)?.unwrap_or(default.min(JOB_LIMIT_MAX));
     }
     Ok(limit)

@@ -5,7 +5,7 @@ use tidemill_record::value::{JOB_POLICY_ENTRIES, JobPolicy, JobSetting};
 use tidemill_record::{ListBuffer, serde_json};
 
 use super::lenders;
-use super::settings::{self, EARLIER_BURST_MS, Settings};
+use super::settings::{self, Settings};
 use crate::context::Context;
 use crate::processor::metadata;
 use crate::state::{LimitRow, State};
@@ -66,7 +66,7 @@ impl StoredPolicy {
     pub fn push_to(&self, state: &State, list: &mut ListBuffer) {
         let (settings, mut limits) = (self.settings(), ListBuffer::default());
         let scheduled = lenders::limit_row(state, self.limit_ids[0].max(self.limit_ids[1]));
-        let rows = settings::validate(&settings, EARLIER_BURST_MS).expect("only valid policies are stored");
+        let rows = settings::validate(&settings).expect("only valid policies are stored");
         for (limit, id) in rows.into_iter().zip(self.limit_ids).filter(|(_, id)| *id != 0) {
             let limit = scheduled.or(limit).expect("a limit with an id has settings");
             limits.push(&&encoded(&LimitRow { id, job_type: text_hash_wide(&self.job_type), ..limit })[..]);

@@ -17,7 +17,8 @@ use crate::behavior::distribute;
 use crate::context::{Context, Outcome, Rejected};
 use crate::growth::coordinator::ranges_of;
 use crate::job_limits::lenders::{self, Plan};
-use crate::job_limits::settings::{self, EARLIER_BURST_MS, HOST_CONCURRENCY, LIMIT, Settings};
+use crate::job_limits::migration::has_earlier_limits;
+use crate::job_limits::settings::{self, HOST_CONCURRENCY, LIMIT, Settings};
 use crate::job_limits::stored::{StoredPolicy, stored};
 use crate::job_limits::wake_workers;
 use crate::limits::{
@@ -49,8 +50,8 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let JobPolicyValue { first_partition, job_type, unavailable, .. } = command;
     let is_named = first_partition == NAMED_LIMITS;
-    let (policy, is_replaced) = match changed(context, &command) {
-        Ok(result) => result,
+    let policy = match changed(context, &command) {
+        Ok(policy) => policy,
         Err((rejection, but)) => {
             let subject = if is_named { "job limit" } else { "policy of job type" };
             let details = format!("Expected to change the {subject} '{job_type:.100}', but {but}");
@@ -69,9 +70,8 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     for topic in all.into_iter().filter(|it| *it != NAMED_LIMITS && (is_named || *it == first_partition)) {
         let ranges = ranges_of(context, topic);
         let missing = unavailable.iter().find(|id| ranges.iter().any(|range| range.contains(&(*id as u32))));
-        let impact = update_lenders(context, topic, Renewal::Changed { may_convert: missing.is_none() })
-            .map_err(roll_back)?;
-        if let Some(id) = missing.filter(|_| impact == Impact::Stricter || is_replaced) {
+        let impact = update_lenders(context, topic, Renewal::Changed).map_err(roll_back)?;
+        if let Some(id) = missing.filter(|_| impact == Impact::Stricter) {
             return Err(roll_back(&format!(
                 "partition {id} is unavailable, and a new or stricter limit needs the jobs of all partitions. Nothing was changed"
             )));
@@ -175,11 +175,8 @@ fn check_sharing(
     Ok(())
 }
 
-/// The policy after the current command, and whether it needs its first lender.
-fn changed(
-    context: &mut Context<'_, '_, '_>,
-    command: &JobPolicyValue<'_>,
-) -> Result<(StoredPolicy, bool), Refusal> {
+/// The policy after the current command.
+fn changed(context: &mut Context<'_, '_, '_>, command: &JobPolicyValue<'_>) -> Result<StoredPolicy, Refusal> {
     let JobPolicyValue { first_partition, job_type, .. } = *command;
     let (is_named, invalid) =
         (first_partition == NAMED_LIMITS, |but: String| (RejectionType::InvalidArgument, but));
@@ -216,9 +213,9 @@ fn changed(
             format!("the {owner} already has the maximum of {JOB_POLICIES_MAX} policies"),
         ));
     }
-    let limits = settings::validate(&new, EARLIER_BURST_MS).map_err(invalid)?;
+    let limits = settings::validate(&new).map_err(invalid)?;
     check_sharing(context, command, &new)?;
-    let old_limits = settings::validate(&old_settings, EARLIER_BURST_MS).unwrap_or_default();
+    let old_limits = settings::validate(&old_settings).unwrap_or_default();
     let is_same =
         [limits[0] == old_limits[0], limits[1] == old_limits[1] && new.get("key") == old_settings.get("key")];
     let old_ids = old.map_or([0; 2], |old| old.limit_ids);
@@ -233,7 +230,6 @@ fn changed(
         Some(_) if is_same[index] && !had_lender => old_ids[index],
         Some(_) => context.next_key(),
     });
-    let is_replaced = !had_lender && is_scheduled && (is_same != [true; 2] || is_shared);
     let settings = new.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
     let policy = StoredPolicy { first_partition, job_type: job_type.to_owned(), settings, limit_ids };
     let growth = policy.byte_count().saturating_sub(old.map_or(0, StoredPolicy::byte_count));
@@ -246,17 +242,15 @@ fn changed(
             return Err((RejectionType::InvalidState, format!("the {scope} would exceed {bytes_max} bytes")));
         }
     }
-    Ok((policy, is_replaced && !is_named))
+    Ok(policy)
 }
 
 /// Which limits of a topic get new ids.
 #[derive(Clone, Copy, PartialEq)]
 enum Renewal {
     All,
-    /// Those whose jobs must be counted again. Limits of release 0.4 stay as they are unless `may_convert` is set.
-    Changed {
-        may_convert: bool,
-    },
+    /// Those whose jobs must be counted again.
+    Changed,
 }
 
 /// The effect of a policy change on the partitions of a topic.
@@ -280,9 +274,7 @@ fn update_lenders(
     for mut policy in stored(context.state, Some(first_partition)) {
         let plan = Plan::new(first_partition, &policy.job_type, &policy.settings(), &named);
         let (old_ids, mut id) = (policy.limit_ids, policy.limit_ids[0].max(policy.limit_ids[1]));
-        let may_convert = renewal != Renewal::Changed { may_convert: false }
-            || lenders::limit_row(context.state, id).is_some();
-        match plan.filter(|_| may_convert) {
+        match plan {
             None if renewal == Renewal::All => {
                 policy.limit_ids = old_ids.map(|id| if id == 0 { 0 } else { context.next_key() })
             }
@@ -359,6 +351,9 @@ pub fn store_list(context: &mut Context<'_, '_, '_>, list: &JobPolicyValue<'_>) 
         context.state.all_job_policies().map(|policy| policy.job_type.to_owned()).collect();
     context.event(context.header.key, VALUE_TYPE, JobPolicyIntent::Configured, list);
     before.iter().for_each(|job_type| wake_workers(context, job_type));
+    if has_earlier_limits(context.state, context.config) {
+        request_renewal(context);
+    }
     true
 }
 
@@ -373,7 +368,7 @@ pub fn restart_limits(context: &mut Context<'_, '_, '_>) {
 }
 
 /// Asks partition 1 to give new ids to the limits of this topic.
-pub fn request_renewal(context: &mut Context<'_, '_, '_>) {
+fn request_renewal(context: &mut Context<'_, '_, '_>) {
     let command = JobPolicyValue {
         first_partition: i32::from(context.config.first_partition),
         ..JobPolicyValue::default()
@@ -386,8 +381,12 @@ pub fn request_renewal(context: &mut Context<'_, '_, '_>) {
     );
 }
 
-/// Processes RENEW.
+/// Processes RENEW. Other partitions pass it on to partition 1.
 fn renew(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
+    if context.config.partition_id != PartitionId::CATALOG {
+        request_renewal(context);
+        return Ok(());
+    }
     let JobPolicyValue { first_partition, .. } = decode(context, body)?;
     distribute::acknowledge(context, context.header.key);
     if !renew_limits(context, Some(first_partition)) {

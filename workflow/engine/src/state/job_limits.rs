@@ -80,7 +80,7 @@ number_row! {
         lease_doublings: i64 = 0;
         /// The number of activations when it last became dormant, plus 1.
         dormant_mark: i64 = 0;
-        /// Without an epoch: whether partition 1 was asked to replace it.
+        /// Only release 0.5 sets it.
         is_outdated: bool = false;
     }
 }
@@ -286,15 +286,6 @@ impl State {
     /// An account. One without a row is empty.
     pub fn permit_account(&self, id: AccountId) -> AccountRow {
         self.permit_accounts.row(&id).unwrap_or_default()
-    }
-
-    /// The loans of an account, by partition.
-    pub fn permit_loans_of(&self, (limit, key): AccountId) -> impl Iterator<Item = (i64, LoanRow)> {
-        let rows = self
-            .permit_loans
-            .range_from((limit, key, 0))
-            .take_while(move |(id, _)| (id.0, id.1) == (limit, key));
-        rows.map(|(id, row)| (id.2, LoanRow::take(row).expect("rows contain valid values")))
     }
 
     /// The link to a partition.

@@ -347,7 +347,7 @@ fn a_key_that_cannot_be_evaluated_holds_its_job() {
 }
 
 #[test]
-fn the_limits_of_release_0_4_work_until_they_are_replaced_and_keep_their_quota() {
+fn the_limits_of_release_0_4_are_replaced_and_keep_their_quota() {
     // With `concurrency=3 rate=5/24h burst=5 key==customer keyRate=2/24h keyBurst=2`, it has activated three of twelve jobs.
     let mut topic = Topic(Cluster::configured(2, 1, |config| config));
     topic.0.partitions[0].load(include_bytes!("../logs/0.4-limits-1.bin"));
@@ -363,6 +363,7 @@ fn the_limits_of_release_0_4_work_until_they_are_replaced_and_keep_their_quota()
     );
     assert_eq!(running.len(), 3);
     assert!(topic.0.partitions[0].engine.state().permit_lenders.is_empty());
+    topic.0.partitions.iter_mut().for_each(|it| it.engine.start_upgrade_scans());
     for job in running {
         topic.of_key(job).complete(job, json!({}));
     }

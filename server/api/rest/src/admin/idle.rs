@@ -63,7 +63,7 @@ async fn positions(context: &RequestContext) -> ApiResult<Option<Vec<IdlePartiti
     for partition in topics::choose(context, Tenants::None, 0)?.partitions() {
         let request = GetIdlePosition { now_ms: thread_local::wall_ms() };
         let response = query(&context.principal, partition, &request).await?.parse()?;
-        let detail = "The leader of a partition runs an earlier release, which cannot report that it is idle";
+        let detail = "The leader of a partition has not reported whether it is idle";
         let Some(position) = response.ok_or_else(|| Problem::new(409, "INVALID_STATE", detail))? else {
             return Ok(None);
         };

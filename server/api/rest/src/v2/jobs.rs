@@ -4,8 +4,8 @@ use serde::Deserialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    self, CompleteJob, FailJob, JobChanges, ReturnJob, ThrowError, UpdateJob, UpdateJobRetries,
-    UpdateJobTimeout, UserTaskChanges,
+    self, CompleteJob, FailJob, JobChanges, ReturnJob, ThrowError, UpdateJob, UpdateJobTimeout,
+    UserTaskChanges,
 };
 use utoipa::ToSchema;
 
@@ -260,20 +260,6 @@ async fn update(
     let (operation_reference, lease_token) =
         (request.operation_reference, request.job_lease_token.unwrap_or_default());
     let changes = changes(request.changeset)?;
-    if changes.priority.is_some() {
-        call(UpdateJob { job_key, changes, operation_reference, lease_token }, &context).await?;
-        return Ok(Done);
-    }
-    // Earlier releases need two commands. The one more likely to be rejected goes first, so that both apply or neither.
-    let JobChanges { retries, timeout, .. } = changes;
-    if let Some(timeout) = timeout {
-        let message =
-            UpdateJobTimeout { job_key, timeout, operation_reference, lease_token: lease_token.clone() };
-        call(message, &context).await?;
-    }
-    if let Some(retries) = retries {
-        let message = UpdateJobRetries { job_key, retries, operation_reference, lease_token };
-        call(message, &context).await?;
-    }
+    call(UpdateJob { job_key, changes, operation_reference, lease_token }, &context).await?;
     Ok(Done)
 }

@@ -8,7 +8,6 @@ use rusqlite::types::ValueRef;
 
 use super::chunk::{Bounds, Column, Columns, POSITION};
 use super::columns::{ColumnFile, put_chunk};
-use super::compat::LegacyFile;
 use super::frame::{self, Frames};
 use super::large_values::{self, Reference};
 use super::layout::{BlockHead, Head, Layout};
@@ -113,12 +112,7 @@ impl Writer {
                 changed.push(number);
             }
         }
-        if !changed.is_empty() && summary.is_legacy() {
-            let file = LegacyFile::create(&summary.path(&self.files))?;
-            file.replace(&changed, &remaining)?;
-            drop(remaining);
-            file.commit()?;
-        } else if !changed.is_empty() {
+        if !changed.is_empty() {
             let scan = || Layout::scan(&Frames::open(&summary.path(&self.files))?, remaining.block_count);
             return self.rewrite(
                 summary,
@@ -130,8 +124,7 @@ impl Writer {
             return Ok(summary.clone());
         }
         // An erasure that a crash has interrupted may have changed the file.
-        let found = Summary::read(&self.files, summary.number, summary.is_legacy())?;
-        Ok(Summary { block_count: found.block_count.max(summary.block_count), ..found })
+        Summary::read(&self.files, summary.number)
     }
 
     /// Rebuilds the footer and the rollups of a corrupt segment, if all of its blocks are intact.

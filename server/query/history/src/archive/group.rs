@@ -110,7 +110,7 @@ impl GroupFile {
 
     /// The offsets of the segments that may have selected instances; `None` for all.
     pub fn segments(&self, selection: &Selection, bounds: &[Bounds]) -> Result<Option<RoaringBitmap>> {
-        selection.look_up(bounds, true, &|terms| {
+        selection.look_up(bounds, &|terms| {
             let mut found = RoaringBitmap::new();
             self.1.index.find(&self.0, terms, |offset| _ = found.insert(offset)).map(|()| found)
         })

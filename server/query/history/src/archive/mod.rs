@@ -10,7 +10,6 @@
 
 mod chunk;
 mod columns;
-mod compat;
 mod erasure;
 pub mod frame;
 mod group;
@@ -33,7 +32,6 @@ use rusqlite::{Connection, Result};
 
 pub use chunk::{Bounds, Chunk, Columns, DURATION, POSITION, column_number};
 pub use columns::ColumnFile;
-pub use compat::BLOCK_SIZE as LEGACY_BLOCK_SIZE;
 pub use erasure::Erasure;
 pub use group::{Group, GroupFile};
 pub use large_values::{KnownValues, reference_of, value_column};
@@ -62,8 +60,6 @@ pub struct Archive {
     pub changed: BTreeSet<i64>,
     /// The files that are removed after the next checkpoint.
     pub obsolete: Vec<PathBuf>,
-    /// The legacy segments in which rollups may be missing.
-    pub without_rollups: BTreeSet<i64>,
 }
 
 impl Archive {
@@ -84,13 +80,9 @@ impl Archive {
     /// Adds or replaces a segment.
     pub fn put(&mut self, summary: Summary) {
         let (number, segments) = (summary.number, Arc::make_mut(&mut self.segments));
-        self.without_rollups.extend(summary.is_legacy().then_some(number));
         match segments.binary_search_by_key(&number, |it| it.number) {
             Ok(at) => segments[at] = Arc::new(summary),
-            Err(at) => {
-                self.without_rollups.extend(segments.last().filter(|it| it.is_legacy()).map(|it| it.number));
-                segments.insert(at, Arc::new(summary));
-            }
+            Err(at) => segments.insert(at, Arc::new(summary)),
         }
         self.next_number = self.next_number.max(number + 1);
         self.note_change(number);

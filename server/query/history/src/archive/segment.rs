@@ -1,4 +1,4 @@
-//! Reads the blocks of a segment in either format, without the rows that are waiting for their erasure.
+//! Reads the blocks of a segment, without the rows that are waiting for their erasure.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,21 +9,15 @@ use rusqlite::Result;
 
 use super::chunk::{Bounds, Chunk, Columns, POSITION};
 use super::columns::ColumnFile;
-use super::compat::{self, LegacyFile};
 use super::layout::Layout;
 use super::{Erasure, Selection, Summary, large_values, terms};
 use crate::analytics::rollup::Rollups;
 use crate::files::Files;
 use crate::tables::{TABLES, VARIABLE_TABLE};
 
-enum Source {
-    Legacy(LegacyFile),
-    Columns(ColumnFile),
-}
-
 /// An open segment.
 pub struct Segment {
-    source: Source,
+    file: ColumnFile,
     pub block_count: u32,
     bounds: Vec<Bounds>,
     /// The pending erasures that may affect the segment.
@@ -41,67 +35,48 @@ pub struct Block<'s> {
 
 impl Segment {
     pub fn open(files: &Files, summary: &Summary, erasures: &[Arc<Erasure>]) -> Result<Self> {
-        let source = match &summary.layout {
-            Some(layout) => Source::Columns(ColumnFile::growing(Arc::clone(layout))),
-            None if summary.is_legacy() => Source::Legacy(LegacyFile::open(&summary.path(files))?),
-            None => Source::Columns(ColumnFile::sealed(&summary.path(files))?),
+        let file = match &summary.layout {
+            Some(layout) => ColumnFile::growing(Arc::clone(layout)),
+            None => ColumnFile::sealed(&summary.path(files))?,
         };
-        let block_count =
-            if let Source::Columns(file) = &source { file.block_count() } else { summary.block_count };
         let erasures = erasures.iter().filter(|it| it.overlaps(&summary.bounds)).cloned().collect();
-        Ok(Self { source, block_count, bounds: summary.bounds.clone(), erasures })
+        Ok(Self { block_count: file.block_count(), file, bounds: summary.bounds.clone(), erasures })
     }
 
     pub(super) fn of_layout(layout: &Layout) -> Self {
-        let source = Source::Columns(ColumnFile::growing(Arc::new(layout.clone())));
-        Self { source, block_count: layout.block_count(), bounds: layout.bounds(), erasures: Vec::new() }
+        let file = ColumnFile::growing(Arc::new(layout.clone()));
+        Self { file, block_count: layout.block_count(), bounds: layout.bounds(), erasures: Vec::new() }
     }
 
     /// Reads all of a segment.
     pub fn verify(files: &Files, summary: &Summary) -> Result<()> {
-        match &summary.layout {
-            Some(layout) => ColumnFile::growing(Arc::clone(layout)).verify(),
-            None if summary.is_legacy() => LegacyFile::verify(&summary.path(files), summary.block_count),
-            None => ColumnFile::sealed(&summary.path(files))?.verify(),
-        }
+        Self::open(files, summary, &[])?.file.verify()
     }
 
     /// The work since the last call, in decoded bytes.
     pub fn take_cost(&self) -> usize {
-        match &self.source {
-            Source::Legacy(file) => file.1.take(),
-            Source::Columns(file) => file.frames.cost.take(),
-        }
+        self.file.frames.cost.take()
     }
 
     /// The bounds of some tables in a block. Those of the others are empty.
     pub fn bounds_of(&self, block: u32, tables: impl IntoIterator<Item = usize>) -> Result<Vec<Bounds>> {
-        let file = match &self.source {
-            Source::Legacy(file) => return file.bounds_of(block.into(), tables.into_iter()),
-            Source::Columns(file) => file,
-        };
         let mut bounds = vec![Bounds::default(); TABLES.len()];
         for table in tables {
-            bounds[table].clone_from(&file.stored(block, table)?.bounds);
+            bounds[table].clone_from(&self.file.stored(block, table)?.bounds);
         }
         Ok(bounds)
     }
 
     fn find(&self, terms: &BTreeSet<u32>) -> Result<RoaringBitmap> {
         let mut found = RoaringBitmap::new();
-        let take = |target| terms::insert_target(target, &mut found);
-        match &self.source {
-            Source::Legacy(file) => file.find(self.block_count, terms, take),
-            Source::Columns(file) => file.find(terms, take),
-        }?;
+        self.file.find(terms, |target| terms::insert_target(target, &mut found))?;
         Ok(found)
     }
 
     /// The blocks that may contain selected instances, with the bounds of the tables that the selection tests.
     pub fn candidates(&self, selection: &Selection) -> Result<Vec<(u32, Vec<Bounds>)>> {
-        let has_pairs = matches!(self.source, Source::Columns(_));
         let (found, tables) =
-            (selection.look_up(&self.bounds, has_pairs, &|terms| self.find(terms))?, selection.tables());
+            (selection.look_up(&self.bounds, &|terms| self.find(terms))?, selection.tables());
         let mut blocks = Vec::new();
         for number in (0..self.block_count)
             .filter(|number| found.as_ref().is_none_or(|it| terms::has_block(it, *number)))
@@ -154,30 +129,20 @@ impl Segment {
 
     /// The ranges of blocks that may have rollups.
     pub fn runs(&self) -> Vec<Range<u32>> {
-        match &self.source {
-            Source::Legacy(_) => compat::runs(self.block_count).collect(),
-            Source::Columns(file) => file.runs().iter().map(|(blocks, _)| blocks.clone()).collect(),
-        }
+        self.file.runs().iter().map(|(blocks, _)| blocks.clone()).collect()
     }
 
     /// The rollups of one of the [runs](Self::runs), or of the whole segment.
     pub fn rollups(&self, run: Option<usize>) -> Result<Option<Rollups<'_>>> {
-        match &self.source {
-            Source::Legacy(file) => {
-                file.rollups(run.map_or(compat::WHOLE, |run| run as i64), self.block_count)
-            }
-            Source::Columns(file) => {
-                let section = run.map_or_else(|| file.footer()?.whole, |run| Some(file.runs()[run].1));
-                section.map(|section| section.rollups(&file.frames)).transpose()
-            }
-        }
+        let section = run.map_or_else(|| self.file.footer()?.whole, |run| Some(self.file.runs()[run].1));
+        section.map(|section| section.rollups(&self.file.frames)).transpose()
     }
 
     /// Reads the large values to which a chunk refers.
     pub fn resolve(&self, mut chunk: Chunk) -> Result<Chunk> {
-        if let (Source::Columns(file), VARIABLE_TABLE) = (&self.source, chunk.table) {
+        if chunk.table == VARIABLE_TABLE {
             let column = &mut chunk.columns[large_values::value_column()];
-            *column = file.resolve(column)?;
+            *column = self.file.resolve(column)?;
         }
         Ok(chunk)
     }
@@ -189,10 +154,7 @@ impl Block<'_> {
         let slot = &mut self.chunks[table];
         let missing = slot.as_ref().map_or(columns, |(_, loaded)| columns.without(*loaded));
         if slot.is_none() || missing != Columns::NONE {
-            let (mut chunk, mut loaded) = match &self.segment.source {
-                Source::Legacy(file) => (file.chunk(self.number, table)?, Columns::ALL),
-                Source::Columns(file) => (file.chunk(self.number, table, missing)?, missing),
-            };
+            let (mut chunk, mut loaded) = (self.segment.file.chunk(self.number, table, missing)?, missing);
             if let Some(visible) = self.visible.get(table) {
                 chunk = chunk.filtered(|row| visible[row]);
             }

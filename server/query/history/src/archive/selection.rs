@@ -171,13 +171,11 @@ impl Selection {
     pub(crate) fn look_up(
         &self,
         bounds: &[Bounds],
-        has_pairs: bool,
         find: &dyn Fn(&BTreeSet<u32>) -> Result<RoaringBitmap>,
     ) -> Result<Option<RoaringBitmap>> {
         self.subset(&mut |table, tests| {
             let values = |column| tests.iter().find(|test| test.0 == column).map(|test| &test.1);
             if table == VARIABLE_TABLE
-                && has_pairs
                 && let [Some(Values::Texts(names)), Some(Values::Integers(hashes))] =
                     terms::pair_columns().map(values)
             {

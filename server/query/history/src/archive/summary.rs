@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::chunk::{Bounds, POSITION, column_number};
-use super::compat;
 use super::frame::{Frames, file_error};
 use super::layout::{Footer, Layout};
 use crate::database::{corruption, is_corruption};
@@ -18,8 +17,8 @@ use crate::tables::{DecisionInstance, Instance, TABLES, table_number};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Format {
-    /// The SQLite database of releases 0.3 and 0.4.
-    Legacy,
+    /// Only in a stored manifest, until the store has converted the segment.
+    Earlier,
     /// The last segment, which has no footer yet.
     Growing,
     Sealed,
@@ -47,12 +46,8 @@ impl Summary {
     }
 
     /// Describes a file by its content.
-    pub fn read(files: &Files, number: i64, is_legacy: bool) -> Result<Self> {
-        let path = files.segment(number, is_legacy);
-        if is_legacy {
-            return compat::summary(number, &path);
-        }
-        let frames = Frames::open(&path)?;
+    pub fn read(files: &Files, number: i64) -> Result<Self> {
+        let frames = Frames::open(&files.segment(number))?;
         match Footer::read(&frames) {
             Ok(Footer { mut bounds, blocks, .. }) => {
                 bounds.resize(TABLES.len(), Bounds::default());
@@ -81,12 +76,10 @@ impl Summary {
         } else if path.metadata().map_err(file_error)?.len() == self.bytes {
             Some(self.clone())
         } else {
-            Some(Self::read(files, self.number, self.is_legacy())?)
-                .filter(|it| it.format == self.format && it.bytes > 0)
+            Some(Self::read(files, self.number)?).filter(|it| it.format == self.format && it.bytes > 0)
         };
-        // A legacy segment grows in place.
         found
-            .filter(|found| self.is_legacy() || self.includes(found))
+            .filter(|found| self.includes(found))
             .ok_or_else(|| corruption(format!("{} is truncated or was replaced", path.display())))
     }
 
@@ -97,12 +90,8 @@ impl Summary {
             && other.bounds.iter().zip(&self.bounds).all(|(other, own)| other.row_count <= own.row_count)
     }
 
-    pub fn is_legacy(&self) -> bool {
-        self.format == Format::Legacy
-    }
-
     pub fn path(&self, files: &Files) -> PathBuf {
-        files.segment(self.number, self.is_legacy())
+        files.segment(self.number)
     }
 
     /// The lowest position in the log of any row.

@@ -60,11 +60,7 @@ impl Indexing {
     }
 }
 
-/// The terms of a block, sorted and distinct.
-pub fn of_block(chunks: &[Chunk]) -> Vec<u32> {
-    of_columns(chunks, |_| true)
-}
-
+/// The terms of some columns, sorted and distinct.
 fn of_columns(chunks: &[Chunk], is_included: impl Fn((usize, usize)) -> bool) -> Vec<u32> {
     // Most terms repeat, so a small cache saves most of the sorting.
     let (mut terms, mut seen) = (Vec::new(), [None; 512]);
@@ -99,7 +95,7 @@ pub fn pair_columns() -> [usize; 2] {
     ["name", "hash"].map(|name| column_number(VARIABLE_TABLE, name).expect("a column of variables"))
 }
 
-/// The term of a variable's name together with the hash of its value. Legacy segments do not have it.
+/// The term of a variable's name together with the hash of its value.
 pub fn pair(name: &[u8], hash: i64) -> u32 {
     XxHash3_64::oneshot_with_seed(hash as u64, name) as u32
 }

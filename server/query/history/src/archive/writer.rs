@@ -4,20 +4,21 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use rusqlite::Result;
+use rusqlite::types::ValueRef;
 use tidemill_pages::{Mount, Snapshot};
 
-use super::chunk::{Bounds, Chunk};
+use super::chunk::{Chunk, POSITION};
 use super::columns::{ColumnFile, put_chunk};
-use super::compat::LegacyFile;
 use super::index::{self, TermIndex};
 use super::layout::{BlockHead, Footer, Head, Layout};
-use super::{DAY_MS, Format, KnownValues, Segment, Summary, terms};
+use super::{Format, KnownValues, Segment, Summary, terms, value_column};
 use crate::analytics::rollup::Rollups;
+use crate::database::{corruption, io_error};
 use crate::document::Document;
 use crate::files::Files;
 use crate::limits::Sizes;
 use crate::recent::Page;
-use crate::tables::TABLES;
+use crate::tables::{TABLES, VARIABLE_TABLE};
 
 /// Only a segment with many partly filled blocks reaches this number.
 const BLOCK_COUNT_MAX: u32 = 4096;
@@ -26,8 +27,6 @@ const BLOCK_COUNT_MAX: u32 = 4096;
 pub struct Writer {
     pub files: Files,
     pub sizes: Sizes,
-    /// Whether new blocks must have the format of release 0.4.
-    pub is_legacy: bool,
     /// `definitions.db`; `None` while no rollups may be built.
     pub definitions: Option<Snapshot>,
 }
@@ -42,9 +41,6 @@ impl Writer {
         pages: &[Arc<Page>],
         known: &mut KnownValues,
     ) -> Result<Vec<Summary>> {
-        if self.is_legacy {
-            return self.append_legacy(last, next_number, pages);
-        }
         let (mut changed, mut current) =
             (Vec::new(), last.and_then(|last| Some((last.number, last.layout.as_deref()?.clone()))));
         let weight_of = |layout: &Layout| layout.blocks.iter().map(|block| block.head.weight).sum::<u64>();
@@ -60,7 +56,7 @@ impl Writer {
                     changed.push(self.seal(number, layout)?);
                 }
                 if current.is_none() {
-                    current = Some((next_number, Layout::create(&self.files.segment(next_number, false))?));
+                    current = Some((next_number, Layout::create(&self.files.segment(next_number))?));
                     (next_number, *known) = (next_number + 1, KnownValues::default());
                 }
                 let (_, layout) = current.as_mut().expect("a segment is growing");
@@ -81,8 +77,8 @@ impl Writer {
         room: u64,
         known: &mut KnownValues,
     ) -> Result<()> {
-        let (number, mut chunks, mut head, mut body) =
-            (layout.block_count(), Chunk::of_all_tables(), BlockHead::default(), Vec::new());
+        let (number, mut chunks, mut head) =
+            (layout.block_count(), Chunk::of_all_tables(), BlockHead::default());
         known.next_block();
         for (position, document) in documents {
             document.append_with(position, &mut chunks, |value| {
@@ -93,10 +89,21 @@ impl Writer {
                 break;
             }
         }
+        self.put_block(layout, &chunks, head, known)
+    }
+
+    fn put_block(
+        &self,
+        layout: &mut Layout,
+        chunks: &[Chunk],
+        mut head: BlockHead,
+        known: &mut KnownValues,
+    ) -> Result<()> {
+        let (number, mut body) = (layout.block_count(), Vec::new());
         head.chunks = chunks.iter().map(|chunk| put_chunk(chunk, &mut body)).collect();
         head.pages = known.put_pages(&mut body, 2 * self.sizes.block_bytes);
         layout.append_section(body, Head::Block(head))?;
-        layout.blocks[number as usize].postings.get_or_init(|| terms::postings(number, &chunks));
+        layout.blocks[number as usize].postings.get_or_init(|| terms::postings(number, chunks));
         Ok(())
     }
 
@@ -150,52 +157,55 @@ impl Writer {
         Ok(Summary { format: Format::Sealed, layout: None, ..Summary::growing(number, layout) })
     }
 
-    fn append_legacy(
+    /// Durably writes a whole segment, which must get `row_count` rows. Each part has all rows of its instances, and small
+    /// ones share a block.
+    pub fn write_sealed(
         &self,
-        last: Option<&Summary>,
-        mut number: i64,
-        pages: &[Arc<Page>],
-    ) -> Result<Vec<Summary>> {
-        let (mut changed, mut open) = (Vec::from_iter(last.cloned()), None);
-        let mut last_day = last.and_then(Summary::times).map(|(_, last_ms)| last_ms.div_euclid(DAY_MS));
-        for page in pages {
-            let (Some((_, first)), mut chunks) = (page.documents().next(), Chunk::of_all_tables()) else {
-                continue;
-            };
-            if last_day.replace(first.day()) != Some(first.day())
-                || changed.last().is_none_or(|it| it.bytes >= self.sizes.legacy_segment_bytes)
+        number: i64,
+        parts: impl Iterator<Item = Result<Vec<Chunk>>>,
+        row_count: i64,
+    ) -> Result<Summary> {
+        let (temporary, mut parts, mut known) =
+            (self.files.temporary(), parts.peekable(), KnownValues::default());
+        let mut layout = Layout::create(&temporary)?;
+        while parts.peek().is_some() {
+            let (block, mut chunks, mut rows, mut bytes) =
+                (layout.block_count(), Chunk::of_all_tables(), 0, 0);
+            known.next_block();
+            while rows < self.sizes.block_rows
+                && bytes < self.sizes.block_bytes
+                && let Some(part) = parts.next()
             {
-                open.take().map_or(Ok(()), LegacyFile::commit)?;
-                let bounds = vec![Bounds::default(); TABLES.len()];
-                changed.push(Summary {
-                    number,
-                    format: Format::Legacy,
-                    bounds,
-                    block_count: 0,
-                    bytes: 0,
-                    layout: None,
-                });
-                number += 1;
+                for chunk in part? {
+                    (rows, bytes) = (rows + chunk.row_count(), bytes + chunk.text_bytes());
+                    let large = (chunk.table == VARIABLE_TABLE).then(value_column);
+                    for (row, position) in chunk.integers(POSITION).iter().enumerate() {
+                        let reference = large.and_then(|column| {
+                            known.store(
+                                chunk.columns[column].get(row).as_bytes().ok()?,
+                                block,
+                                self.sizes.value_page_bytes,
+                            )
+                        });
+                        let cell = |(column, cell)| {
+                            reference
+                                .as_deref()
+                                .filter(|_| Some(column) == large)
+                                .map_or(cell, ValueRef::Text)
+                        };
+                        chunks[chunk.table].push(*position, (1..).zip(chunk.cells(row)).map(cell));
+                    }
+                }
             }
-            let summary = changed.last_mut().expect("there is a segment");
-            let file = open.take().map_or_else(|| LegacyFile::create(&summary.path(&self.files)), Ok)?;
-            page.documents().for_each(|(position, document)| document.append_to(position, &mut chunks));
-            open.insert(file).append(summary, &chunks)?;
+            self.put_block(&mut layout, &chunks, BlockHead::default(), &mut known)?;
         }
-        open.map_or(Ok(()), LegacyFile::commit).map(|()| changed)
-    }
-
-    /// Builds the next missing rollups of a legacy segment, and returns whether there were any.
-    pub fn build_legacy_rollups(&self, summary: &Summary, is_closed: bool) -> Result<bool> {
-        let path = summary.path(&self.files);
-        let run = LegacyFile::open(&path)?.missing_rollups(summary.block_count, is_closed)?;
-        let Some((run, definitions)) = run.zip(self.definitions.clone()) else { return Ok(false) };
-        let file = LegacyFile::create(&path)?;
-        file.build_rollups(
-            run,
-            &Segment::open(&self.files, summary, &[])?,
-            &Mount::new(definitions).connect()?,
-        )?;
-        file.commit().map(|()| true)
+        if layout.bounds().iter().map(|it| it.row_count).sum::<i64>() != row_count {
+            return Err(corruption("rows of a segment are missing"));
+        }
+        let summary = self.seal(number, layout)?;
+        std::fs::rename(&*temporary, summary.path(&self.files))
+            .and_then(|()| self.files.sync())
+            .map_err(io_error)?;
+        Ok(summary)
     }
 }

@@ -63,10 +63,10 @@ impl Store {
         }
         self.write()?;
         let left_count = self.checkpoints.left_count.filter(|count| *count > 0).unwrap_or(usize::MAX);
-        let (recent, compresses, mut count, mut bytes) = (self.gate.recent(), !self.is_legacy(), 0, 0);
+        let (recent, mut count, mut bytes) = (self.gate.recent(), 0, 0);
         while self.saved.pending_count() > 0 && count < count_max && bytes < bytes_max {
             let is_catching_up = self.saved.pending_count() > left_count;
-            let size = self.saved.save_next(&self.running, &recent, compresses)?;
+            let size = self.saved.save_next(&self.running, &recent)?;
             if !is_catching_up {
                 (count, bytes) = (count + 1, bytes + size);
             }
@@ -78,20 +78,12 @@ impl Store {
     /// No job may be running.
     pub(super) fn start_checkpoint(&mut self) -> Result<()> {
         self.write()?;
-        if !self.has_formats_of_0_4() {
-            self.write_tail()?;
-        }
-        let is_current = !self.is_legacy();
         while self.saved.pending_count() > 0 {
-            self.saved.save_next(&self.running, &self.gate.recent(), is_current)?;
+            self.saved.save_next(&self.running, &self.gate.recent())?;
         }
-        self.saved.save_tail(&self.running, &self.archive.tail.pages, is_current)?;
+        self.saved.save_tail(&self.running, &self.archive.tail.pages)?;
         let has_changed_segments = !self.archive.changed.is_empty();
-        if is_current {
-            self.archive.write_manifest(&self.running)?
-        } else {
-            self.archive.changed.clear()
-        }
+        self.archive.write_manifest(&self.running)?;
         if self.definitions.dirty_bytes() > 0 {
             self.marks.definitions_version += 1;
             self.definitions.pragma_update(None, "user_version", self.marks.definitions_version)?;
@@ -120,11 +112,9 @@ impl Store {
                 store.running.finish_checkpoint(running);
                 let (now_ns, (interval, _)) =
                     (store.now_ns(), store.history.settings.sizes().checkpoint_after);
-                // A copy for release 0.3 has only the last checkpoint.
-                let interval_ns =
-                    if store.has_formats_of_0_4() { interval.as_nanos() as u64 } else { SECOND_NS };
                 let state = &mut store.checkpoints;
-                (state.is_writing, state.ended_ns, state.due_ns) = (false, now_ns, now_ns + interval_ns);
+                (state.is_writing, state.ended_ns, state.due_ns) =
+                    (false, now_ns, now_ns + interval.as_nanos() as u64);
                 store.durable = place;
                 Ok(())
             },

@@ -10,7 +10,7 @@ use rusqlite::Result;
 use super::job::Job;
 use super::{SECOND_NS, Store};
 use crate::age_slots::Series;
-use crate::archive::{ColumnFile, DAY_MS, Format, Group, LEGACY_BLOCK_SIZE, Writer};
+use crate::archive::{ColumnFile, DAY_MS, Format, Group, Writer};
 use crate::database;
 use crate::document::Document;
 use crate::limits::DELETIONS_WAITING_MAX;
@@ -68,32 +68,16 @@ impl Store {
         self.job.take().map_or(Ok(()), |job| job.wait()?(self))
     }
 
-    /// Release 0.3 would not delete a rollup together with an instance, and after a gap the targets may be missing.
-    fn may_build_rollups(&self) -> bool {
-        self.has_formats_of_0_4() && self.marks.unsure_key.is_none()
-    }
-
     pub(super) fn writer(&self) -> Result<Writer> {
-        let definitions = self.may_build_rollups().then(|| self.definitions.commit()).transpose()?;
-        Ok(Writer {
-            files: self.files.clone(),
-            sizes: self.history.settings.sizes(),
-            is_legacy: self.is_legacy(),
-            definitions,
-        })
+        // After a gap, the targets of rollups may be missing.
+        let definitions = self.marks.unsure_key.is_none().then(|| self.definitions.commit()).transpose()?;
+        Ok(Writer { files: self.files.clone(), sizes: self.history.settings.sizes(), definitions })
     }
 
     /// Adds an instance to the tail. It waits for the disk only if the tail has used up its memory.
     pub(super) fn archive_instance(&mut self, position: i64, document: Document) -> Result<()> {
         let sizes = self.history.settings.sizes();
-        let (rows_max, bytes_max) =
-            if self.is_legacy() { LEGACY_BLOCK_SIZE } else { (usize::MAX, usize::MAX) };
-        self.archive.tail.push(
-            position,
-            document,
-            (sizes.block_rows.min(rows_max), sizes.block_bytes.min(bytes_max)),
-            self.now_ns(),
-        );
+        self.archive.tail.push(position, document, (sizes.block_rows, sizes.block_bytes), self.now_ns());
         while self.archive.tail.bytes() > sizes.tail_bytes && (self.job.is_some() || self.start_append()?) {
             self.finish_job()?;
         }
@@ -114,7 +98,6 @@ impl Store {
         if count == 0 {
             return Ok(false);
         }
-        self.upgrade_if_finished()?;
         let (writer, last, number) =
             (self.writer()?, self.archive.segments.last().cloned(), self.archive.next_number);
         let mut known = std::mem::take(&mut self.known_values);
@@ -173,8 +156,7 @@ impl Store {
             self.start_checkpoint()?;
         } else if self.job.is_none() {
             // Another job would delay the checkpoint for longer than its remaining slices do.
-            let has_started = !is_preparing
-                && (self.start_erasure()? || self.start_file_check()? || self.start_legacy_rollup()?);
+            let has_started = !is_preparing && (self.start_erasure()? || self.start_file_check()?);
             self.schedule.has_appended = !has_started && self.start_append()?;
         }
         let has_room = !is_preparing && self.dirty_bytes() < self.history.settings.sizes().page_bytes * 3 / 4;
@@ -203,7 +185,6 @@ impl Store {
         if self.archive.tail.pages.is_empty() {
             self.known_values = Default::default();
         }
-        self.upgrade_if_finished()?;
         self.expire()?;
         self.schedule.is_shrinking = true;
         self.start_group()
@@ -230,7 +211,7 @@ impl Store {
     fn append_slots(&mut self) -> Result<bool> {
         let (sizes, now_ns, mut has_appended) = (self.history.settings.sizes(), self.now_ns(), false);
         let mut next = self.schedule.series.take();
-        if next.is_none() && now_ns >= self.schedule.slots_ns && !self.is_legacy() {
+        if next.is_none() && now_ns >= self.schedule.slots_ns {
             self.schedule.slots_ns = now_ns + sizes.checkpoint_after.0.as_nanos() as u64;
             next = Series::default().next(&self.running, sizes.slot_rows)?;
         }
@@ -271,7 +252,6 @@ impl Store {
             for summary in segments[first..].iter().take(FILE_CHECK.1).chain(segments.last()) {
                 let path = summary.path(&files);
                 let lengths = match summary.format {
-                    Format::Legacy => 1..=u64::MAX,
                     Format::Growing => summary.bytes..=u64::MAX,
                     _ => summary.bytes..=summary.bytes,
                 };
@@ -284,32 +264,6 @@ impl Store {
             Ok(())
         };
         self.start_job(check, |_, ()| Ok(())).map(|()| true)
-    }
-
-    /// Searches work without rollups, so a failure does not stop the history.
-    fn start_legacy_rollup(&mut self) -> Result<bool> {
-        let number = self.may_build_rollups().then(|| self.archive.without_rollups.pop_last()).flatten();
-        let Some((number, summary)) =
-            number.and_then(|number| Some((number, self.archive.get(number)?.clone())))
-        else {
-            return Ok(false);
-        };
-        let (writer, is_closed) =
-            (self.writer()?, !self.is_legacy() || number + 1 < self.archive.next_number);
-        self.start_job(
-            move || Ok(writer.build_legacy_rollups(&summary, is_closed)),
-            move |store, built| {
-                match built {
-                    Ok(is_built) => store.archive.without_rollups.extend(is_built.then_some(number)),
-                    Err(error) => tracing::warn!(
-                        partition = store.partition.get(),
-                        "cannot build a rollup, so analytics will be slower: {error}"
-                    ),
-                }
-                Ok(())
-            },
-        )?;
-        Ok(true)
     }
 
     /// Delays the merges of large groups, because further erasures would soon waste them.

@@ -9,10 +9,8 @@ use crate::archive::Summary;
 use crate::database::corruption;
 use crate::holes::Holes;
 
-/// The version of the files. Release 0.2 has 4.
+/// The version of the files.
 pub const VERSION: i64 = 6;
-/// The version of releases 0.3 and 0.4, which has legacy segments and no manifest.
-pub const LEGACY_VERSION: i64 = 5;
 
 /// The value of [`Marks::archive_from`] while the position is not known.
 pub const UNKNOWN: i64 = i64::MAX;

@@ -5,7 +5,6 @@
 //! continues from its last checkpoint and reads the log again.
 
 mod checkpoint;
-mod compat;
 mod copying;
 mod definitions;
 mod erasure;
@@ -13,6 +12,7 @@ mod filling;
 mod job;
 mod maintenance;
 pub(crate) mod marks;
+pub(crate) mod migration;
 mod patching;
 mod placement;
 mod purge;
@@ -27,7 +27,6 @@ use std::sync::{Arc, LazyLock};
 use tidemill_core::ErrorContext;
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
 use tidemill_pages::Database;
 use tidemill_record::value::{ClockValue, Value};
 use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
@@ -181,20 +180,6 @@ impl Store {
 
     fn now_ns(&self) -> u64 {
         self.history.clock.monotonic_ns()
-    }
-
-    fn level(&self) -> Level {
-        self.history.cluster().map_or(Level::LATEST, |cluster| cluster.level())
-    }
-
-    /// Whether release 0.4 must be able to read the files.
-    fn is_legacy(&self) -> bool {
-        self.marks.version < VERSION
-    }
-
-    /// Whether no broker can return to release 0.3, which would ignore saved instances and the items of lists.
-    fn has_formats_of_0_4(&self) -> bool {
-        !self.is_legacy() || self.level() >= Level::of_release("0.4.0")
     }
 
     /// Converts an error. After corruption, the store checks its files when it is opened again. This includes the

@@ -59,11 +59,12 @@ impl Store {
         let mut numbers =
             before.map_or(self.marks.first_segment, |it| it.number + 1)..after.map_or(0, |it| it.number);
         let mut listed = if numbers.is_empty() { Vec::new() } else { replica.open()? };
-        listed.retain(|it| Files::segment_of(&it.name).is_some_and(|(number, _)| numbers.contains(&number)));
+        listed.retain(|it| Files::segment_of(&it.name).is_some_and(|number| numbers.contains(&number)));
         let is_usable = |file: &HistoryFile| {
-            numbers.next().is_some_and(|it| {
-                file.name == Files::segment_name(it, false) && self.archive.get(it).is_none()
-            }) && !self.misfits.contains(file)
+            numbers
+                .next()
+                .is_some_and(|it| file.name == Files::segment_name(it) && self.archive.get(it).is_none())
+                && !self.misfits.contains(file)
         };
         if listed.is_empty() || !listed.iter().all(is_usable) || !numbers.is_empty() {
             return Ok(Vec::new());
@@ -71,10 +72,10 @@ impl Store {
         let (incoming, mut segments) = (self.files.incoming(), Vec::new());
         incoming.create()?;
         for file in &listed {
-            let (number, _) = Files::segment_of(&file.name).expect("it is a segment");
-            let mut out = File::create(incoming.segment(number, false))?;
+            let number = Files::segment_of(&file.name).expect("it is a segment");
+            let mut out = File::create(incoming.segment(number))?;
             replica.read(&file.name, &mut out).and_then(|()| out.sync_all())?;
-            let summary = Summary::read(&incoming, number, false).map_err(io::Error::other)?;
+            let summary = Summary::read(&incoming, number).map_err(io::Error::other)?;
             Segment::verify(&incoming, &summary).map_err(io::Error::other)?;
             segments.push(summary);
         }
@@ -85,7 +86,7 @@ impl Store {
             && after.and_then(|it| it.first_position()) > Some(to);
         if fits {
             for Summary { number, .. } in &segments {
-                fs::rename(incoming.segment(*number, false), self.files.segment(*number, false))?;
+                fs::rename(incoming.segment(*number), self.files.segment(*number))?;
             }
             self.files.sync()?;
         } else {

@@ -49,8 +49,7 @@ impl Store {
         erased: Option<&Selection>,
     ) -> rusqlite::Result<Update> {
         let key_max = self.marks.key_max;
-        draft
-            .write_items(&Stored { connection: &self.running, recent, key_max }, self.has_formats_of_0_4())?;
+        draft.write_items(&Stored { connection: &self.running, recent, key_max })?;
         let new = draft.instances.0.keys().copied().filter(|key| *key > key_max);
         let ended = draft.ended.iter().map(|ended| ended.instance).filter(|key| *key > 0);
         let mut changed: Documents = new.chain(ended).map(|key| (key, Box::default())).collect();
@@ -108,11 +107,7 @@ impl Store {
 
     /// The memory for recent instances. After a gap in the log, SQL statements repair the running instances.
     fn recent_bytes_max(&self) -> usize {
-        if self.has_formats_of_0_4() && self.marks.unsure_key.is_none() {
-            self.history.settings.sizes().recent_bytes
-        } else {
-            0
-        }
+        if self.marks.unsure_key.is_none() { self.history.settings.sizes().recent_bytes } else { 0 }
     }
 
     /// Evicts a slice of the instances that are too old or exceed the memory. Returns whether there were any.

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use rusqlite::Result;
 use tidemill_pages::Snapshot;
 
-use super::marks::{LEGACY_VERSION, UNKNOWN, VERSION};
+use super::marks::{UNKNOWN, VERSION};
+use super::migration::SEGMENTS_VERSION;
 use super::saved::{self, Saved};
 use super::{SECOND_NS, Store, erasure};
 use crate::archive::{Erasure, Format, Group, Segment, Summary, manifest};
@@ -51,15 +52,12 @@ impl Store {
         let (version, suspects) = (self.marks.version, self.files.suspects(|_| false));
         // While the log is about to replace the archive, the files may be ahead of the manifest.
         let has_manifest = version == VERSION && self.marks.archive_from != UNKNOWN;
-        self.marks.version = if has_manifest { VERSION } else { LEGACY_VERSION };
-        self.open_segments(has_manifest, &suspects)?;
-        if version == VERSION && !has_manifest
-            || self.archive.segments.iter().any(|it| self.is_legacy() && !it.is_legacy())
-        {
-            self.upgrade()?;
+        self.marks.version = VERSION;
+        if !has_manifest {
+            manifest::reset(&self.running)?;
         }
-        self.upgrade_if_finished()?;
-        if version < LEGACY_VERSION {
+        self.open_segments(has_manifest, &suspects)?;
+        if version < SEGMENTS_VERSION {
             self.marks.archive_from = self.archive.last_position().map_or(0, |position| position + 1);
             self.migrate_archive()?;
         } else if !has_manifest {
@@ -72,7 +70,7 @@ impl Store {
         {
             self.archive_instance(position, document)?;
         }
-        if (1..LEGACY_VERSION).contains(&version) {
+        if (1..SEGMENTS_VERSION).contains(&version) {
             self.migrate_running()
         } else {
             create_tables(&self.running)
@@ -99,36 +97,11 @@ impl Store {
         Ok(())
     }
 
-    /// Switches to the current formats once no broker can return to release 0.4.
-    pub(super) fn upgrade_if_finished(&mut self) -> Result<()> {
-        if self.is_legacy() && self.level() >= tidemill_core::level::Level::OLDEST {
-            self.upgrade()
-        } else {
-            Ok(())
-        }
-    }
-
-    fn upgrade(&mut self) -> Result<()> {
-        (self.marks.version, self.checkpoints.is_wanted) = (VERSION, true);
-        self.archive.changed.extend(self.archive.segments.iter().map(|summary| summary.number));
-        self.archive
-            .without_rollups
-            .extend(self.archive.segments.last().filter(|it| it.is_legacy()).map(|it| it.number));
-        manifest::reset(&self.running)
-    }
-
     /// Checks a segment, and removes what was appended after the checkpoint. Without an entry of the manifest, it takes the
     /// file as it is.
-    fn open_segment(
-        &self,
-        (number, is_legacy): (i64, bool),
-        listed: Option<&Summary>,
-        is_suspect: bool,
-    ) -> Result<Summary> {
-        let found = listed.map_or_else(
-            || Summary::read(&self.files, number, is_legacy),
-            |listed| listed.checked(&self.files),
-        );
+    fn open_segment(&self, number: i64, listed: Option<&Summary>, is_suspect: bool) -> Result<Summary> {
+        let found =
+            listed.map_or_else(|| Summary::read(&self.files, number), |listed| listed.checked(&self.files));
         let verified = found.and_then(|summary| {
             if is_suspect || listed.is_none() && summary.format == Format::Growing {
                 Segment::verify(&self.files, &summary)?;
@@ -139,7 +112,7 @@ impl Store {
             Ok(summary)
         });
         match (verified, listed) {
-            (Err(error), Some(listed)) if is_corruption(&error) && !is_legacy => {
+            (Err(error), Some(listed)) if is_corruption(&error) => {
                 let summary = self.writer()?.salvage(listed)?;
                 tracing::warn!(
                     partition = self.partition.get(),
@@ -153,25 +126,23 @@ impl Store {
     }
 
     fn open_segments(&mut self, has_manifest: bool, suspects: &BTreeSet<PathBuf>) -> Result<()> {
-        let mut unused = BTreeSet::from_iter(self.files.segments().map_err(io_error)?);
+        let mut unused = self.files.segments().map_err(io_error)?;
         let expected: Vec<_> = if has_manifest {
-            manifest::read(&self.running)?
-                .into_iter()
-                .map(|it| ((it.number, it.is_legacy()), Some(it)))
-                .collect()
+            manifest::read(&self.running)?.into_iter().map(|it| (it.number, Some(it))).collect()
         } else {
-            unused.range((self.marks.first_segment, false)..).map(|name| (*name, None)).collect()
+            unused.range(self.marks.first_segment..).map(|number| (*number, None)).collect()
         };
         let (last, mut lost_until_ms, mut has_unknown_loss) =
-            (expected.last().map(|(name, _)| *name), None, false);
+            (expected.last().map(|(number, _)| *number), None, false);
         let (mut holes, end_position) = (Vec::new(), (self.marks.place().next_position - 1).max(1));
         self.archive.next_number = self.marks.first_segment;
-        for (name @ (number, is_legacy), listed) in expected {
-            let (path, follows_hole) =
-                (self.files.segment(number, is_legacy), number > self.archive.next_number);
-            unused.remove(&name);
-            let is_whole = |summary: &Summary| summary.format != Format::Growing || Some(name) == last;
-            let opened = self.open_segment(name, listed.as_ref(), suspects.contains(&path));
+        for (number, mut listed) in expected {
+            let (path, follows_hole) = (self.files.segment(number), number > self.archive.next_number);
+            unused.remove(&number);
+            let is_whole = |summary: &Summary| summary.format != Format::Growing || Some(number) == last;
+            let opened = self
+                .migrate_segment(number, &mut listed)
+                .and_then(|()| self.open_segment(number, listed.as_ref(), suspects.contains(&path)));
             match opened
                 .and_then(|it| Some(it).filter(is_whole).ok_or_else(|| corruption("it has no footer")))
             {
@@ -229,7 +200,8 @@ impl Store {
         self.may_rebuild = marks.sampled_before_loss.is_some();
         unused
             .into_iter()
-            .try_for_each(|(number, is_legacy)| database::remove(&self.files.segment(number, is_legacy)))
+            .flat_map(|number| self.files.segment_paths(number))
+            .try_for_each(|path| database::remove(&path))
             .map_err(io_error)
     }
 

@@ -5,8 +5,8 @@
 //! | `redo_recent` | its key | A [recent](crate::recent) one |
 //! | `redo_archive` | the position of its end | One in the tail of the archive |
 //!
-//! A row has a chunk for each table, with `number` in the position column. Release 0.4 reads these tables as its redo log, so
-//! rows are compressed only after the upgrade. Its own rows have the changes of several instances, and are read once.
+//! A row has a chunk for each table, with `number` in the position column. The rows of release 0.4 are a redo log: each has
+//! the changes of several instances, and they are read once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -118,7 +118,7 @@ impl Saved {
         self.changed.len() + self.removed.len()
     }
 
-    fn encode(&mut self, number: i64, document: &Document, compresses: bool) -> Vec<u8> {
+    fn encode(&mut self, number: i64, document: &Document) -> Vec<u8> {
         if self.scratch.is_empty() {
             self.scratch = Chunk::of_all_tables();
         }
@@ -126,7 +126,7 @@ impl Saved {
         document.append_to(number, &mut self.scratch);
         self.scratch.iter().for_each(|chunk| chunk.put_plain(&mut plain));
         self.scratch.iter_mut().for_each(Chunk::clear);
-        if !compresses || plain.len() < COMPRESSED_BYTES_MIN {
+        if plain.len() < COMPRESSED_BYTES_MIN {
             return plain;
         }
         frame::put(&plain, &mut compressed);
@@ -134,7 +134,7 @@ impl Saved {
     }
 
     /// Changes one row, and returns the size of its instance. Deletions come first, so that their pages are reused.
-    pub fn save_next(&mut self, connection: &Connection, recent: &Recent, compresses: bool) -> Result<usize> {
+    pub fn save_next(&mut self, connection: &Connection, recent: &Recent) -> Result<usize> {
         if let Some(number) = self.removed.pop() {
             return connection
                 .prepare_cached("DELETE FROM main.redo_recent WHERE number = ?")?
@@ -144,23 +144,17 @@ impl Saved {
         let Some(key) = self.changed.pop_first() else { return Ok(0) };
         let (document, residence) =
             recent.document(key).zip(recent.residence(key)).expect("a changed instance is recent");
-        self.save(connection, key, document, compresses).map(|()| residence.bytes)
+        self.save(connection, key, document).map(|()| residence.bytes)
     }
 
-    pub fn save(
-        &mut self,
-        connection: &Connection,
-        key: i64,
-        document: &Document,
-        compresses: bool,
-    ) -> Result<()> {
+    pub fn save(&mut self, connection: &Connection, key: i64, document: &Document) -> Result<()> {
         self.key_max = self.key_max.max(key);
         let mut statement =
             connection.prepare_cached("INSERT OR REPLACE INTO main.redo_recent VALUES (?, x'', ?)")?;
-        statement.execute((key, self.encode(key, document, compresses))).map(drop)
+        statement.execute((key, self.encode(key, document))).map(drop)
     }
 
-    pub fn save_tail(&mut self, connection: &Connection, tail: &[Arc<Page>], compresses: bool) -> Result<()> {
+    pub fn save_tail(&mut self, connection: &Connection, tail: &[Arc<Page>]) -> Result<()> {
         let documents = || tail.iter().flat_map(|page| page.documents());
         let (first, last) =
             (documents().next().map_or(i64::MAX, |(position, _)| position), self.tail_position);
@@ -169,7 +163,7 @@ impl Saved {
             .execute([first, last])?;
         let mut statement = connection.prepare_cached("INSERT INTO main.redo_archive VALUES (?, ?)")?;
         for (position, document) in documents().filter(|(position, _)| *position > last) {
-            statement.execute((position, self.encode(position, document, compresses)))?;
+            statement.execute((position, self.encode(position, document)))?;
             self.tail_position = position;
         }
         self.scratch = Vec::new();

@@ -18,7 +18,7 @@ pub(super) struct HistoryRequest {
     decisions: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tasks: Option<crate::TaskViewer>,
-    /// Always true. Release 0.4 needs it.
+    /// Always true. Release 0.5 cannot parse a request without it.
     wants_completeness: bool,
     #[serde(skip)]
     body: Vec<u8>,

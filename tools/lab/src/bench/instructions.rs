@@ -4,6 +4,8 @@
 //! A program that walks a path so many times is run twice. The difference is what the path takes: all that happens once
 //! is in both counts.
 
+pub mod command;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -11,8 +13,8 @@ use std::process::{Command, Stdio};
 
 use tidemill_record::value::{JobValue, ProcessInstanceValue, Value};
 
-use crate::engine::Worked;
-use crate::journal::append_records;
+use crate::bench::engine::Worked;
+use tidemill_bench::journal::append_records;
 
 /// Walks a path so many times.
 pub type Walk = fn(u64);
@@ -24,9 +26,14 @@ const COUNTS: [u64; 2] = [300, 800];
 /// A function that has changed is built without knowing what of it runs often, until the profile is renewed.
 pub const MARGIN: f64 = 0.1;
 
-/// The paths of this crate by name.
-pub const PATHS: [(&str, Walk); 4] =
-    [("engine", engine), ("apply", apply), ("record", record), ("journal", append_records)];
+/// The paths by name.
+pub const PATHS: [(&str, Walk); 5] = [
+    ("engine", engine),
+    ("apply", apply),
+    ("record", record),
+    ("journal", append_records),
+    ("gateway", super::gateway_call::walk),
+];
 
 /// An instance with one task is created and completed.
 fn engine(count: u64) {
@@ -69,12 +76,6 @@ fn record(count: u64) {
         job.put(&mut bytes);
         assert_eq!(JobValue::take(&bytes), Ok(job), "it is what was encoded");
     }
-}
-
-/// Whether instructions can be counted here.
-pub fn can_count() -> bool {
-    let version = Command::new("valgrind").arg("--version").output();
-    version.is_ok_and(|output| output.status.success())
 }
 
 /// Counts the instructions of walking a path once. `program` walks it so many times when it is called with these

@@ -1,14 +1,15 @@
-//! `tidemill sim`: simulates brokers and clients with faults, reproducible from a seed.
+//! `tidemill-lab sim`: simulates brokers and clients with faults, reproducible from a seed.
 
 use clap::Args;
 use tidemill_checks::linear::JobsEnd;
 use tidemill_model::timer::units::Seconds;
 
-use super::{CliError, json, output};
 use tidemill_simulator::{
     CLUSTER_SCENARIOS, Counts, FAULTS_SECONDS, LOSS_SCENARIOS, Plan, SCENARIOS, Shares, Trace,
     cluster_scenarios,
 };
+
+use crate::Result;
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -63,7 +64,7 @@ pub struct Arguments {
     threads: usize,
 }
 
-fn read_range(text: &str) -> Result<(u64, u64), String> {
+fn read_range(text: &str) -> std::result::Result<(u64, u64), String> {
     let (from, to) = text.split_once("..").ok_or("expected a range in the form FROM..TO")?;
     let number = |text: &str| text.parse::<u64>().map_err(|error| format!("{text}: {error}"));
     let (from, to) = (number(from)?, number(to)?);
@@ -71,22 +72,16 @@ fn read_range(text: &str) -> Result<(u64, u64), String> {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
+pub fn run(arguments: &Arguments) -> Result {
     if let Some(path) = &arguments.check_history {
         return check_history(path, arguments.jobs_end_by_completion);
     }
     let scenarios = match arguments.scenario.as_deref() {
         Some("list") => {
-            let rows: Vec<Vec<String>> = SCENARIOS
+            SCENARIOS
                 .into_iter()
                 .chain(cluster_scenarios())
-                .map(|(name, what)| vec![name.to_owned(), what.to_owned()])
-                .collect();
-            let item = |row: &Vec<String>| serde_json::json!({"name": row[0], "description": row[1]});
-            match json::is_requested() {
-                true => json::print(rows.iter().map(item).collect()),
-                false => output::table(&["SCENARIO", "DESCRIPTION"], &rows),
-            }
+                .for_each(|(name, what)| println!("{name:<24} {what}"));
             return Ok(());
         }
         Some("clusters") => CLUSTER_SCENARIOS.iter().map(|(name, _)| Some(*name)).collect(),
@@ -120,53 +115,45 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if let Some(name) = &arguments.sabotage {
         return match failures.first() {
             Some(seed) => {
-                output::line(&format!("{name}: found by seed {seed}"));
+                println!("{name}: found by seed {seed}");
                 Ok(())
             }
-            None => Err(CliError::Other(format!("{name}: not found within {} seeds", plans.len()))),
+            None => Err(format!("{name}: not found within {} seeds", plans.len()).into()),
         };
     }
     if failures.is_empty() {
         return Ok(());
     }
-    Err(CliError::Other(format!(
-        "{} of {} seeds failed: {}",
-        failures.len(),
-        plans.len(),
-        failures.join(", ")
-    )))
+    Err(format!("{} of {} seeds failed: {}", failures.len(), plans.len(), failures.join(", ")).into())
 }
 
 #[cfg(feature = "sabotage")]
 impl Arguments {
-    fn planted(&self) -> Result<Option<tidemill_partition::sabotage::InjectedFault>, CliError> {
+    fn planted(&self) -> Result<Option<tidemill_simulator::sabotage::InjectedFault>> {
         let Some(name) = &self.sabotage else { return Ok(None) };
-        let all = tidemill_partition::sabotage::ALL;
+        let all = tidemill_simulator::sabotage::ALL;
         let found = all.iter().find(|(known, _)| known == name);
         let names = || all.map(|(known, _)| known).join(", ");
-        let unknown = || CliError::Other(format!("unknown fault '{name}'; the known faults are {}", names()));
+        let unknown = || format!("unknown fault '{name}'; the known faults are {}", names()).into();
         found.map(|(_, fault)| Some(*fault)).ok_or_else(unknown)
     }
 }
 
-fn check_history(path: &std::path::Path, by_completion: bool) -> Result<(), CliError> {
-    let failed = |what: String| CliError::Other(format!("{}: {what}", path.display()));
+fn check_history(path: &std::path::Path, by_completion: bool) -> Result {
+    let failed = |what: String| format!("{}: {what}", path.display());
     let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
     let history = tidemill_checks::linear::read(&text).map_err(failed)?;
     let jobs_end = if by_completion { JobsEnd::ByCompletion } else { JobsEnd::ByThemselves };
     let key_count = tidemill_checks::linear::check(&history, jobs_end).map_err(failed)?;
-    match json::is_requested() {
-        true => json::print(serde_json::json!({"operationCount": history.len(), "keyCount": key_count})),
-        false => output::line(&format!("{} operations on {key_count} keys are linearizable", history.len())),
-    }
+    println!("{} operations on {key_count} keys are linearizable", history.len());
     Ok(())
 }
 
-fn find(name: &str) -> Result<&'static str, CliError> {
+fn find(name: &str) -> Result<&'static str> {
     let found = SCENARIOS.into_iter().chain(cluster_scenarios()).find(|(known, _)| *known == name);
-    found.map(|(known, _)| known).ok_or_else(|| {
-        CliError::Other(format!("unknown scenario '{name}'; use `--scenario list` to see the names"))
-    })
+    found
+        .map(|(known, _)| known)
+        .ok_or_else(|| format!("unknown scenario '{name}'; use `--scenario list` to see the names").into())
 }
 
 fn seeds_of(arguments: &Arguments) -> Vec<u64> {
@@ -195,21 +182,21 @@ fn run_all(arguments: &Arguments, plans: &[Plan]) -> (Counts, Shares, Vec<String
     let worker = || {
         let (mut counts, mut shares, mut failures) = (Counts::default(), Shares::default(), Vec::new());
         while let Some(plan) = plans.get(next.fetch_add(1, std::sync::atomic::Ordering::Relaxed)) {
-            let trace =
-                if arguments.trace { Trace::printing(Box::new(output::line)) } else { Trace::default() };
+            let trace = if arguments.trace {
+                Trace::printing(Box::new(|line| println!("{line}")))
+            } else {
+                Trace::default()
+            };
             let outcome = plan.run(trace);
             counts.add(&outcome.counts);
             shares.note(&outcome.counts);
             if let Some(path) = &arguments.history
                 && let Err(error) = std::fs::write(path, tidemill_checks::linear::write(&outcome.history))
             {
-                output::note(&format!("{}: {error}", path.display()));
+                eprintln!("{}: {error}", path.display());
             }
             if arguments.trace || plans.len() == 1 {
-                output::note(&format!(
-                    "trace hash {:016x} over {} events",
-                    outcome.trace_hash, outcome.event_count
-                ));
+                eprintln!("trace hash {:016x} over {} events", outcome.trace_hash, outcome.event_count);
             }
             #[cfg(feature = "sabotage")]
             if arguments.sabotage.is_some() && outcome.violation.is_some() {
@@ -217,7 +204,7 @@ fn run_all(arguments: &Arguments, plans: &[Plan]) -> (Counts, Shares, Vec<String
                 next.store(plans.len(), std::sync::atomic::Ordering::Relaxed);
             }
             if let Some(violation) = outcome.violation {
-                output::note(&format!("seed {}: {violation}\n  to reproduce: {}", plan.seed, plan.command()));
+                eprintln!("seed {}: {violation}\n  to reproduce: {}", plan.seed, plan.command());
                 failures.push(plan.seed.to_string());
             }
         }
@@ -248,15 +235,7 @@ fn print_counts(
     let mut rows: Vec<(String, u64)> =
         whole.into_iter().chain(counts.rows()).map(|(name, number)| (name.to_owned(), number)).collect();
     if arguments.full {
-        rows.extend(shares.rows().map(|(name, number)| (name.replace(' ', "_"), number)));
+        rows.extend(shares.rows().map(|(name, number)| (name.to_string(), number)));
     }
-    if json::is_requested() {
-        let map: serde_json::Map<String, serde_json::Value> =
-            rows.into_iter().map(|(name, number)| (name, number.into())).collect();
-        json::print(map.into());
-        return;
-    }
-    let rows: Vec<Vec<String>> =
-        rows.into_iter().map(|(name, number)| vec![name.replace('_', " "), number.to_string()]).collect();
-    output::table(&["EVENT", "COUNT"], &rows);
+    rows.iter().for_each(|(name, number)| println!("{:<40} {number}", name.replace('_', " ")));
 }

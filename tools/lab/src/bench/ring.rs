@@ -12,7 +12,7 @@ use tidemill_core::platform::process_cpu_ns;
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::{Sleeper, waker};
 
-use crate::report::{Figure, Group, Latency, Report, Row};
+use tidemill_bench::report::{Figure, Group, Latency, Report, Row};
 
 /// Sizes of the frames' payloads.
 const FRAME_BYTES: [usize; 3] = [8, 64, 256];

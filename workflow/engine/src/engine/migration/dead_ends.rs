@@ -7,8 +7,8 @@
 use tidemill_record::DeadEndIntent;
 use tidemill_record::value::{DeadEndValue, Value};
 
-use super::Engine;
 use crate::effects::Effects;
+use crate::engine::Engine;
 use crate::limits::{DEAD_END_SCAN_REPEATED_MAX, DEAD_END_SCAN_SLICE};
 use crate::log::Log;
 use crate::state::{Counter, MultiInstanceRow, State};
@@ -34,6 +34,8 @@ pub(super) struct DeadEndScan {
 }
 
 impl DeadEndScan {
+    pub const START: Self = Self { stage: Stage::Tokens(0), visited_count: 0 };
+
     /// Passes the next slice of candidates to `take`. Returns the progress after it.
     pub fn next_slice(mut self, state: &State, mut take: impl FnMut(i64)) -> Self {
         let end = self.visited_count + DEAD_END_SCAN_SLICE;
@@ -64,21 +66,12 @@ impl DeadEndScan {
 }
 
 impl Engine {
-    /// Starts this scan and those of `reopening.rs` and `rewind.rs` again. They run in the sweeps of the current or the next
-    /// leadership.
-    pub fn start_upgrade_scans(&mut self) {
-        self.dead_end_scan = Some(DeadEndScan { stage: Stage::Tokens(0), visited_count: 0 });
-        self.reopen_from = Some((0, 0));
-        self.repair_cursor = super::rewind::RepairCursor::START;
-    }
-
     /// The scan, if it can continue.
     pub(super) fn due_dead_end_scan(&self) -> Option<DeadEndScan> {
-        self.dead_end_scan.filter(|_| self.state.counter(Counter::DeadEndScan) == 0)
+        self.migration.dead_ends.filter(|_| self.state.counter(Counter::DeadEndScan) == 0)
     }
 
-    /// Notes the next candidates. Returns the progress, which the caller stores once the entry cannot be abandoned any
-    /// more.
+    /// Notes the next candidates. Returns the progress.
     pub(super) fn continue_dead_end_scan(
         &mut self,
         log: &mut Log<'_, '_>,

@@ -4,16 +4,16 @@
 use tidemill_record::value::{DeferralValue, Value};
 use tidemill_record::{DeferralIntent, ValueType};
 
-use super::Engine;
 use crate::behavior::suspension::UNANSWERED;
 use crate::command::Command;
 use crate::effects::Effects;
+use crate::engine::Engine;
 use crate::log::Log;
 
 impl Engine {
     /// The deferral at which the scan continues, if it can run.
     pub(super) fn due_reopening(&self) -> Option<(i64, i64)> {
-        self.reopen_from.filter(|_| !self.state.deferrals.is_empty())
+        self.migration.subscriptions.filter(|_| !self.state.deferrals.is_empty())
     }
 
     /// Visits a limited number of deferrals, and returns the next one.
@@ -22,7 +22,7 @@ impl Engine {
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
     ) -> Option<(i64, i64)> {
-        let Some(mut from) = self.due_reopening() else { return self.reopen_from };
+        let Some(mut from) = self.due_reopening() else { return self.migration.subscriptions };
         for _ in 0..self.config.work.due_per_sweep {
             if log.record_count as usize > self.config.work.batch_records
                 || log.record_count > 0 && log.end() >= self.config.work.batch_bytes

@@ -2,6 +2,7 @@
 //! snapshot holds the engine up, and how fast the state is there again. All times are processor time, so that other
 //! programs on the machine count little.
 
+pub mod command;
 mod slices;
 
 use std::collections::BTreeMap;
@@ -16,8 +17,8 @@ use tidemill_engine::StateLoader;
 use tidemill_engine::state::State;
 use tidemill_engine::table::{Registry, TableId};
 
-use crate::cold_file::ColdFile;
-use crate::lone_engine::{LoneEngine, completion, creation, task};
+use crate::bench::cold_file::ColdFile;
+use crate::bench::lone_engine::{LoneEngine, completion, creation, task};
 pub use slices::Pauses;
 
 /// The job type of instances that are completed; the others wait for a worker that never comes.
@@ -184,7 +185,7 @@ fn tables(state: &State) -> Vec<TableUse> {
 /// There is no file for what is not in memory.
 pub fn run(settings: &Settings) -> io::Result<Vec<Measured>> {
     assert!(settings.counts.is_sorted(), "an engine is only filled");
-    let noise = crate::journal::text_noise(1 << 20);
+    let noise = tidemill_bench::journal::text_noise(1 << 20);
     let processes = [("waiting", settings.waits_for.elements()), (WORKED, task(WORKED))];
     let [mut alone, mut other] = [(); 2].map(|()| LoneEngine::new(&processes, WORKED));
     let cold = settings.cold.as_ref().map(|(directory, bytes)| ColdFile::create(directory, *bytes));

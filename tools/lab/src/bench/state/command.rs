@@ -1,15 +1,14 @@
-//! `tidemill bench state`: many waiting instances in one engine.
+//! The options and the report of `tidemill-lab bench state`.
 
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use serde_json::Map;
 use tidemill_bench::report::{Figure, Group, Latency, Report, Row};
-use tidemill_bench::state::{self, Measured, Settings, Speed, WaitsFor};
-use tidemill_broker::config::{ByteCount, MibCount};
 
-use super::form::Form;
-use crate::CliError;
+use super::{Measured, Settings, Speed, WaitsFor};
+use crate::Result;
+use crate::bench::state;
 
 /// What waiting instances wait for.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -38,17 +37,15 @@ pub struct Arguments {
     #[arg(long, value_enum, default_value = "job")]
     wait: Wait,
     /// Size of the variables of each instance in bytes
-    #[arg(long, default_value_t = 580, value_parser = ByteCount::within::<1, 60_000>)]
-    variable_bytes: usize,
+    #[arg(long, default_value_t = 580, value_parser = clap::value_parser!(u16).range(1..=60_000))]
+    variable_bytes: u16,
     /// Memory budget for instances. Beyond it, waiting instances are spilled to a file in the current directory
     /// [default: no limit]
-    #[arg(long, value_name = "MIB", value_parser = MibCount::within::<0, 1_000_000>)]
+    #[arg(long, value_name = "MIB")]
     variables_in_memory: Option<usize>,
     /// Number of instances to create and complete while the others wait
     #[arg(long, default_value_t = 20_000, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     worked: u32,
-    #[command(flatten)]
-    form: Form,
 }
 
 fn row(name: &str, speed: &Speed) -> Row {
@@ -84,8 +81,7 @@ fn report(waiting: &[Measured]) -> Report {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    arguments.form.check()?;
+pub fn run(arguments: &Arguments) -> Result<Report> {
     let mut counts = arguments.instances.clone();
     counts.sort_unstable();
     counts.dedup();
@@ -94,9 +90,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Wait::Timer => WaitsFor::JobOrTimer,
         Wait::Message => WaitsFor::Message,
     };
-    let variable_bytes = arguments.variable_bytes;
+    let variable_bytes = arguments.variable_bytes.into();
     let cold = arguments.variables_in_memory.map(|mib| (PathBuf::from("."), mib << 20));
     let settings =
         Settings { counts, waits_for, variable_bytes, worked_count: u64::from(arguments.worked), cold };
-    arguments.form.show(&report(&state::run(&settings).map_err(CliError::other)?))
+    Ok(report(&state::run(&settings)?))
 }

@@ -10,8 +10,8 @@ use tidemill_core::histogram::{Histogram, HistogramSnapshot};
 use tidemill_core::platform::process_cpu_ns;
 use tidemill_record::{HEADER_BYTES, RawRecord};
 
-use crate::lone_engine::{LoneEngine, completion, creation, task};
-use crate::report::{Figure, Group, Latency, Report, Row, median};
+use crate::bench::lone_engine::{LoneEngine, completion, creation, task};
+use tidemill_bench::report::{Figure, Group, Latency, Report, Row, median};
 
 const PROCESS: &str = "one_task";
 /// Entries of an instance: its creation, and the completion of its job.
@@ -178,9 +178,8 @@ pub fn run(instance_count: u64, round_count: usize) -> Measured {
 }
 
 impl Measured {
-    /// The figures in the common form. `instruction_count` is what creating and completing an instance takes, where it
-    /// could be counted.
-    pub fn report(&self, instruction_count: Option<f64>) -> Report {
+    /// The figures in the common form.
+    pub fn report(&self) -> Report {
         let row = |name: &str, timed: &Timed| Row {
             latency: Latency::of(&timed.latency),
             cpu_us: Some(timed.cpu_us),
@@ -192,19 +191,12 @@ impl Measured {
             row("apply its entries, as replicas and starts do", &self.apply),
             Row { is_limit: true, ..row("raw: copy its records, keep a row of each", &self.raw) },
         ];
-        let instructions = match instruction_count {
-            Some(count) => format!("{count:.0} instructions to create and complete it"),
-            None => "instructions are counted only by a release build, with valgrind installed".to_owned(),
-        };
         Report {
             subject: "engine",
             about: "Executes an instance with one task in memory, on one core.".to_owned(),
             groups: vec![Group::new("", None, Figure::Rate, rows)],
-            notes: vec![format!("an instance has {:.0} records; {instructions}", self.record_count)],
-            details: Map::from_iter([
-                ("records".to_owned(), json!(self.record_count)),
-                ("instructions".to_owned(), json!(instruction_count)),
-            ]),
+            notes: vec![format!("an instance has {:.0} records", self.record_count)],
+            details: Map::from_iter([("records".to_owned(), json!(self.record_count))]),
             ..Report::default()
         }
     }
@@ -219,7 +211,7 @@ mod tests {
         let measured = run(30, 2);
         // 2 commands, 3 variables and what the elements do.
         assert!(measured.record_count > 30.0 && measured.byte_count > measured.record_count * 56.0);
-        let report = measured.report(None);
+        let report = measured.report();
         for timed in [&measured.process, &measured.apply, &measured.raw] {
             assert_eq!(timed.latency.count(), 30 * 2, "the first round is not counted");
         }

@@ -1,8 +1,7 @@
 //! Migrates a history of release 0.2, which has the rows of ended instances in one file per day.
 //!
-//! The day files are copied into the archive and stay unchanged until the upgrade is finished, so that release 0.2 can
-//! still run. Then `open.db` gets its new columns, in the transaction that also sets the new version. An interrupted
-//! migration starts again, and skips what the archive already has.
+//! The day files are copied into the archive. Then `open.db` gets its new columns, in the transaction that also sets the new
+//! version. An interrupted migration starts again, and skips what the archive already has.
 
 use std::collections::HashSet;
 use std::io;
@@ -13,13 +12,13 @@ use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;
 use tidemill_record::KEY_PARTITION_SHIFT;
 
-use super::Store;
 use crate::archive::{Summary, Values};
 use crate::counts::Counts;
 use crate::database::{self, io_error};
 use crate::document::Document;
 use crate::draft::Ended;
 use crate::row::{Row, default_of, existing_columns};
+use crate::store::Store;
 use crate::tables::*;
 use crate::values;
 
@@ -41,7 +40,7 @@ fn selection(connection: &Connection, table: &Table) -> rusqlite::Result<String>
 
 impl Store {
     /// Copies the day files into the archive.
-    pub(super) fn migrate_archive(&mut self) -> rusqlite::Result<()> {
+    pub(in crate::store) fn migrate_archive(&mut self) -> rusqlite::Result<()> {
         let is_repeated = !self.archive.segments.is_empty();
         for path in self.files.day_files().map_err(io_error)? {
             tracing::info!(partition = self.partition.get(), file = %path.display(), "migrating the history of release 0.2");
@@ -110,7 +109,7 @@ impl Store {
 
     /// The instances and evaluations that the migration has archived already. Migrated rows have no position, so they stay
     /// when the log is read again.
-    pub(super) fn migrated(&self, ended: &[Ended]) -> rusqlite::Result<HashSet<i64>> {
+    pub(in crate::store) fn migrated(&self, ended: &[Ended]) -> rusqlite::Result<HashSet<i64>> {
         let is_migrated = |segment: &&Arc<Summary>| segment.first_position() == Some(0);
         let times = self.archive.segments.iter().filter(is_migrated).filter_map(|segment| segment.times());
         let Some(until_ms) = times.map(|(_, last_ms)| last_ms).max() else { return Ok(HashSet::new()) };
@@ -128,7 +127,7 @@ impl Store {
     }
 
     /// Upgrades the tables of running instances.
-    pub(super) fn migrate_running(&mut self) -> rusqlite::Result<()> {
+    pub(in crate::store) fn migrate_running(&mut self) -> rusqlite::Result<()> {
         let running = &self.running;
         running.execute_batch("DROP INDEX IF EXISTS main.variable_by_1")?;
         create_tables(running)?;
@@ -170,7 +169,7 @@ impl Store {
     }
 
     /// Removes the day files, which have been migrated.
-    pub(super) fn remove_day_files(&self) -> io::Result<()> {
+    pub(in crate::store) fn remove_day_files(&self) -> io::Result<()> {
         self.files.day_files()?.iter().try_for_each(|path| database::remove(path))
     }
 }

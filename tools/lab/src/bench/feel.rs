@@ -13,7 +13,7 @@ use tidemill_dmn::{DecisionEvaluator, Program};
 use tidemill_feel::{Environment, Evaluator, Expression, MessagePackMap, Variables};
 use tidemill_model::read_dmn;
 
-use crate::report::{Figure, Group, Latency, Report, Row};
+use tidemill_bench::report::{Figure, Group, Latency, Report, Row};
 
 /// The expression.
 pub const EXPRESSION: &str = r#"a + b * 2 > 10 and c = "x""#;

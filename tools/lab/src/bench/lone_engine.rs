@@ -1,6 +1,6 @@
 //! An engine alone, driven as a partition does it: each command is an entry that is committed at once.
 
-use crate::cold_file::ColdFile;
+use crate::bench::cold_file::ColdFile;
 use tidemill_engine::{Command, Effect, Effects, Engine, EngineConfig};
 use tidemill_record::frame::{AnswerFrame, FrameKind, PushFrame, StreamOpenFrame, encoded};
 use tidemill_record::value::{

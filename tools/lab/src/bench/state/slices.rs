@@ -4,7 +4,7 @@ use tidemill_core::platform::process_cpu_ns;
 use tidemill_engine::Engine;
 use tidemill_engine::table::{SEGMENT_BYTES, SnapshotStep};
 
-use crate::lone_engine::LoneEngine;
+use crate::bench::lone_engine::LoneEngine;
 
 /// As a partition asks for them.
 const SLICE_BYTES: usize = 8 << 10;
