@@ -13,6 +13,7 @@ import time
 from tests.analysis.models import END, START, bpmn, task
 from tests.broker.rest_connector import connectors, model
 from tests.harness import (
+    DISCONNECTED,
     OUTAGE,
     RESOURCE_EXHAUSTED,
     TIMEOUT_SECONDS,
@@ -156,7 +157,12 @@ def old_catalog():
         same(broker.fails_to_start("has topics from term", "tidemill cluster force"), DAMAGE)
         tidemill("cluster", "force", "--data-dir", broker.data_dir, "--yes")
         broker.start()
-        eventually("the report", lambda: any("creation was lost: pay" in it["message"] for it in broker.health()["problems"]))
+
+        def is_reported():
+            return any("creation was lost: pay" in it["message"] for it in (broker.health() or {}).get("problems", []))
+
+        # The broker restarts itself to forget the topic.
+        eventually("the report", is_reported, retry_on=DISCONNECTED)
 
 
 @suite.check("a forced recovery continues from a snapshot that is newer than the remaining log")
