@@ -130,10 +130,17 @@ pub(crate) mod tests {
         let view = Arc::new(ClusterView::new("h0:26500".into(), map));
         let routes = ClusterRoutes::new(view.clone(), Vec::new());
         let (alive, own) = (MemberState::Alive, env!("CARGO_PKG_VERSION"));
-        view.set_peers(vec![peer(1, alive, "0.1.0")]);
-        assert_eq!(routes.obstacles(), ["broker 1 runs Tidemill 0.1.0", "broker 2 is not reachable"]);
-        view.set_peers(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
-        assert_eq!(routes.obstacles(), ["broker 2 is not reachable"]);
+        let refused = |peers: Vec<Peer>| {
+            view.set_peers(peers);
+            routes.finish_upgrade().unwrap_err()
+        };
+        let error = refused(vec![peer(1, alive, "0.5.0")]);
+        assert!(error.contains("broker 1 runs Tidemill 0.5.0, broker 2 is not reachable"), "{error}");
+        let error = refused(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
+        assert!(error.contains("broker 2 is not reachable"), "{error}");
+        assert_eq!(view.catalog().placement().level(), Level::OLDEST, "nothing was agreed on");
+        // The thread that writes the data directory.
+        view.level().raise(Level::LATEST);
         let agreed = Release::own(Level::LATEST, None);
         view.set_peers(vec![peer(1, alive, &agreed), peer(2, alive, &agreed)]);
         assert_eq!(routes.finish_upgrade().unwrap().in_use, Level::LATEST.release());

@@ -61,7 +61,10 @@ fn slots_follow_starts_ends_and_migrations() {
                     }
                 }
             }
-            stores.iter_mut().for_each(|store| log.feed(store));
+            log.feed(&mut stores[0]);
+            // Only the maintenance appends slots.
+            log.batches(stores[1].acknowledged(), 50).for_each(|batch| stores[1].deliver(&batch).unwrap());
+            stores[1].flush().unwrap();
             let behind_ms = (log.time_ms - clock.wall().ms()).max(0).unsigned_abs();
             time.advance_ns(behind_ms * 1_000_000 + RECENT_TIME_MAX.as_nanos() as u64);
             // The first pass evicts the instances.

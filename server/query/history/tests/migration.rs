@@ -20,11 +20,14 @@ const ARCHIVES: [&str; 5] = ["0.2", "0.3.0", "0.4-analytics", "0.4-redo", "0.5-k
 
 fn unpack(archive: &str, name: &str) -> Folder {
     let folder = Folder::new(&format!("{name}-{archive}"));
-    fs::create_dir_all(&folder.0).unwrap();
+    fs::create_dir(folder.0.join("1")).unwrap();
+    // The first partition of these has no finished instance.
+    let partition = if ["0.2", "0.3.0"].contains(&archive) { "./data/history/2" } else { "data/history/1" };
+    let depth = format!("--strip-components={}", partition.split('/').count());
     let path =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../../tests/released/{archive}.tar.xz"));
     let mut tar = Command::new("tar");
-    tar.arg("-xf").arg(path).args(["--strip-components=2", "data/history/1"]).current_dir(&folder.0);
+    tar.arg("-xf").arg(path).args([&depth, partition]).current_dir(folder.0.join("1"));
     assert!(tar.status().unwrap().success());
     folder
 }

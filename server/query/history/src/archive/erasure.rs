@@ -1,6 +1,7 @@
 //! Removes rows from a segment. Readers hide them until then.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::Result;
@@ -180,9 +181,14 @@ impl Writer {
             new.file.sync_data().map_err(io_error)?;
             Summary::growing(summary.number, new)
         };
-        std::fs::rename(&*temporary, summary.path(&self.files))
+        self.install(&temporary, replacement)
+    }
+
+    /// Durably makes a flushed file that of a segment.
+    pub(super) fn install(&self, file: &Path, summary: Summary) -> Result<Summary> {
+        std::fs::rename(file, summary.path(&self.files))
             .and_then(|()| self.files.sync())
             .map_err(io_error)?;
-        Ok(replacement)
+        Ok(summary)
     }
 }

@@ -13,7 +13,7 @@ use super::index::{self, TermIndex};
 use super::layout::{BlockHead, Footer, Head, Layout};
 use super::{Format, KnownValues, Segment, Summary, terms, value_column};
 use crate::analytics::rollup::Rollups;
-use crate::database::{corruption, io_error};
+use crate::database::corruption;
 use crate::document::Document;
 use crate::files::Files;
 use crate::limits::Sizes;
@@ -202,10 +202,6 @@ impl Writer {
         if layout.bounds().iter().map(|it| it.row_count).sum::<i64>() != row_count {
             return Err(corruption("rows of a segment are missing"));
         }
-        let summary = self.seal(number, layout)?;
-        std::fs::rename(&*temporary, summary.path(&self.files))
-            .and_then(|()| self.files.sync())
-            .map_err(io_error)?;
-        Ok(summary)
+        self.install(&temporary, self.seal(number, layout)?)
     }
 }
