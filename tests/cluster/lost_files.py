@@ -165,6 +165,31 @@ def old_catalog():
         eventually("the report", is_reported, retry_on=DISCONNECTED)
 
 
+@suite.check("a forced recovery with the reports of two survivors continues from the longer log")
+def two_survivors():
+    with Cluster(5, partitions=1) as cluster:
+        first, second, third, longer, shorter = cluster.brokers
+        first.deploy(WAITING)
+        cluster.wait_until_healthy()
+        # Each of the other three is then part of the quorum.
+        second.kill()
+        shorter.kill()
+        key = retry(OUTAGE, first.create, "p")
+        for broker in (first, third, longer):
+            broker.kill()
+
+        def force(broker, *flags):
+            return tidemill("cluster", "force", "--data-dir", broker.data_dir, "--lost", "0,1,2", *flags, check=False)
+
+        for broker in (longer, shorter):
+            (broker.directory / "report.json").write_text(force(broker, "--output=json").stdout)
+        contains(force(shorter, "--yes").stderr, "--survivor")
+        for broker, other in ((longer, shorter), (shorter, longer)):
+            same(force(broker, "--yes", "--survivor", other.directory / "report.json").returncode, 0)
+        cluster.start([longer, shorter])
+        expect(retry(OUTAGE, shorter.is_active, key), "the instance is lost")
+
+
 @suite.check("a forced recovery continues from a snapshot that is newer than the remaining log")
 def snapshot_after_the_log():
     with Broker(partitions=1, standalone=True, flags=["--snapshot-log-bytes", "1M"]) as broker:
