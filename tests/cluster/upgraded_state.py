@@ -133,7 +133,7 @@ def unreachable(old):
         first.data_dir, first.flags = cluster.directory / "data", ["--accept-peers"]
         cluster.start()
         cluster.wait_for_leaders()
-        first.run("cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        eventually("the third broker", lambda: third.log_lines("joined an existing cluster"))
         for broker in cluster.brokers:
             broker.stop()
         third.binary = TIDEMILL
@@ -146,7 +146,7 @@ def unreachable(old):
             broker.stop()
             broker.binary = TIDEMILL
         cluster.start()
-        cluster.wait_until_healthy()
+        cluster.wait_for_leaders()
         finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 
