@@ -7,7 +7,7 @@ import subprocess
 
 from tests.cluster.load import Load
 from tests.cluster.records import ExactlyOnce
-from tests.harness import TIDEMILL
+from tests.harness import TIDEMILL, eventually
 
 LOAD_SECONDS = 30
 KEY_PARTITION_SHIFT = 51
@@ -62,6 +62,11 @@ def replace(cluster, once, loads, binary):
         broker.binary = binary
         broker.start()
         cluster.wait_for_leaders()
+        assert not broker.log_lines("the contact points have changed"), f"broker {broker.node} has forgotten its peers"
+        if len({it.binary for it in cluster.brokers}) > 1:
+            for asked in cluster.brokers:
+                eventually("the releases", lambda it=asked: len({row["version"] for row in it.get("/cluster")["brokers"]}) > 1)
+                asked.fails(["runs Tidemill"], "cluster", "upgrade", "--finish")
         told = cluster.brokers[0].run("cluster", "upgrade").stdout
         print(f"  broker {broker.node} runs {binary}: {told.strip().splitlines()[-1]}", flush=True)
 

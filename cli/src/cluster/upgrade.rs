@@ -2,6 +2,7 @@
 
 use clap::Args;
 use tidemill_api::cluster::{ClusterState, Formats};
+use tidemill_core::level::Level;
 
 use crate::connection::Connection;
 use crate::{CliError, json, output};
@@ -22,13 +23,31 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if arguments.finish {
         connection.post_json::<Formats>("/cluster/upgrade")?;
     }
-    let Some(cluster) = json::print_or_take::<ClusterState>(connection.get_json("/cluster")?) else {
+    let mut received: json::Received<ClusterState> = connection.get_json("/cluster")?;
+    let cluster = &mut received.body;
+    include_newer_brokers(cluster);
+    if arguments.finish && cluster.formats.in_use != cluster.formats.newest {
+        return Err(CliError::Other(summary(&cluster.formats)));
+    }
+    let Some(cluster) = json::print_or_take(received) else {
         return Ok(());
     };
     output::table_of!(&cluster.brokers, |it| "NODE": it.node_id, "STATE": it.state, "RELEASE": it.version, "FORMATS": it.formats);
     output::line("");
     output::line(&summary(&cluster.formats));
     Ok(())
+}
+
+/// A broker that is not upgraded yet takes its own formats for the newest ones.
+fn include_newer_brokers(ClusterState { brokers, formats, .. }: &mut ClusterState) {
+    let releases = || brokers.iter().filter_map(|it| Some((it.node_id, it.version.as_deref()?)));
+    let newest = releases().map(|(_, version)| Level::of_release(version)).max();
+    if let Some(newest) = newest.filter(|it| *it > Level::of_release(&formats.newest)) {
+        let earlier = releases().filter(|(_, version)| Level::of_release(version) < newest);
+        formats.obstacles =
+            earlier.map(|(id, version)| format!("broker {id} runs Tidemill {version}")).collect();
+        formats.newest = newest.release().to_owned();
+    }
 }
 
 fn summary(Formats { in_use, newest, obstacles }: &Formats) -> String {

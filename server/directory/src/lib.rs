@@ -410,6 +410,18 @@ impl DataDirectory {
         Ok(directory)
     }
 
+    /// Durably raises the level with which the broker starts.
+    ///
+    /// # Errors
+    /// The identity cannot be written.
+    pub fn raise_level(&mut self, level: Level) -> Result<(), DataDirectoryError> {
+        assert!(level >= self.identity.level, "the level never falls");
+        self.update(|identity| identity.level = level)?;
+        self.identity.level = level;
+        self.placement.raise_level(level);
+        Ok(())
+    }
+
     /// The partitions that this broker holds, in order.
     pub fn hosted(&self) -> Vec<PartitionId> {
         self.map().held_by_shard(0)

@@ -45,7 +45,7 @@ pub struct Site {
     pub number: usize,
     /// The machine whose node ID it has, because it runs a copy of that one's disk.
     pub copy_of: Option<usize>,
-    /// Its `epochs.json`.
+    /// Its epochs.
     pub epochs: EpochRecord,
     /// The cluster id on its disk.
     pub cluster_id: u64,

@@ -66,11 +66,16 @@ fn name_id(identity: &Identity) -> u64 {
 fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<EpochRecord> {
     let (address, contact_points) =
         (config.cluster.advertised_peer_addr.clone(), config.cluster.contact_points.clone());
+    let blank = EpochRecord {
+        address: address.clone(),
+        contact_points: contact_points.clone(),
+        ..EpochRecord::default()
+    };
     let has_replicas =
         directory.hosted().iter().any(|it| directory.partition_path(*it).join("vote").exists());
     let own = if has_replicas { DiskEpochs::of_earlier_release() } else { DiskEpochs::default() };
-    let Some(stored) = directory.epochs().map_err(std::io::Error::other)? else {
-        return Ok(EpochRecord { own, address, contact_points, ..EpochRecord::default() });
+    let Some(stored) = directory.epochs(&blank).map_err(std::io::Error::other)? else {
+        return Ok(EpochRecord { own, ..blank });
     };
     if stored.address != address && !contact_points.is_empty() && stored.contact_points != contact_points {
         tracing::warn!(

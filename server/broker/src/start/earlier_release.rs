@@ -48,8 +48,8 @@ pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id
 
 /// Call this before anything is written in the current formats. After a refusal, the earlier release can still open the
 /// directory.
-pub(super) fn leave_behind(config: &Config, directory: &DataDirectory) -> Result<(), Fatal> {
-    let identity = directory.identity();
+pub(super) fn leave_behind(config: &Config, directory: &mut DataDirectory) -> Result<(), Fatal> {
+    let identity = directory.identity().clone();
     if identity.level >= Level::OLDEST {
         return Ok(());
     }
@@ -58,7 +58,7 @@ pub(super) fn leave_behind(config: &Config, directory: &DataDirectory) -> Result
     if directory.has_peers() && !identity.is_candidate() {
         check_peers(config, directory, identity.cluster_id)?;
     }
-    directory.update(|it| it.level = level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
+    directory.raise_level(level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     tracing::info!(
         "upgraded the data of release {}; releases before {level} can no longer open it",
         identity.level

@@ -104,7 +104,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     }
     let wanted = joined.unwrap_or_else(|| config.cluster.requested.clone());
     let fallback = config.host.partitions() as u32;
-    let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())
+    let mut directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     // Before anything else can fail: the next start would not know that the directory is new.
     sinks::history_mode(config, &directory)?;
@@ -113,6 +113,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let checked = config.may_lose.check(is_clustered);
     checked.map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
     let config = &advertised_address::resolve(config, &directory)?;
+    earlier_release::leave_behind(config, &mut directory)?;
     let directory = Arc::new(directory);
     exposed_endpoints::warn(config, is_clustered);
     if directory.identity().isolated {
@@ -121,7 +122,6 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
              secrets are turned off"
         );
     }
-    earlier_release::leave_behind(config, &directory)?;
     warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
     // The checksum is added here if an earlier release or an operator has written the file. A full disk only delays that.
