@@ -4,8 +4,7 @@ use serde::Deserialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    self, CompleteJob, FailJob, JobChanges, ReturnJob, ThrowError, UpdateJob, UpdateJobTimeout,
-    UserTaskChanges,
+    self, CompleteJob, FailJob, JobChanges, ReturnJob, ThrowError, UpdateJob, UserTaskChanges,
 };
 use utoipa::ToSchema;
 
