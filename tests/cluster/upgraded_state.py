@@ -147,7 +147,8 @@ def unreachable(old):
             broker.binary = TIDEMILL
         cluster.start()
         cluster.wait_for_leaders()
-        finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
+        eventually("the upgraded peer", lambda: [it["state"] for it in first.get("/cluster")["brokers"]] == ["ALIVE"] * 3)
+        finish_instances(first, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
