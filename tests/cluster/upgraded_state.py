@@ -151,6 +151,28 @@ def unreachable(old):
         finish_instances(first, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 
+@suite.check("a stale spare broker does not finish a rolling upgrade, whether or not it reaches a peer at its start")
+def stale(old):
+    for is_alone in (False, True):
+        with Cluster(3, initial_size=1, partitions=2, binary=old, start=False) as cluster:
+            first, second, spare = cluster.brokers
+            unpack("0.1", cluster.directory)
+            first.data_dir, first.flags = cluster.directory / "data", ["--accept-peers"]
+            cluster.start()
+            eventually("the spare", lambda it=spare: it.log_lines("joined an existing cluster"))
+            spare.stop()
+            first.run("cluster", "upgrade", "--finish")
+            first.run("cluster", "change", "--add", 1, "--replication-factor", 2)
+            first.stop()
+            first.binary = spare.binary = TIDEMILL
+            second.stop() if is_alone else first.start()
+            spare.start()
+            cluster.start()
+            eventually("the spare", lambda it=first: [row["state"] for row in it.get("/cluster")["brokers"]] == ["ALIVE"] * 3)
+            time.sleep(3)
+            same([it.get("/cluster")["formats"]["inUse"] for it in (first, spare)], ["0.5.0", "0.6.0" if is_alone else "0.5.0"])
+
+
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
 def identities(old):
     def upgrade_all(cluster):

@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import pathlib
+import shutil
 import sys
 import tempfile
 import threading
@@ -22,6 +23,7 @@ from tests.sinks.exports import (
     expected_documents,
     is_event,
     statuses,
+    wait_for_failure,
     wait_until_exported,
 )
 from tests.sinks.targets import Directory, Receiver
@@ -70,6 +72,30 @@ def filters():
         for name, (_, keeps) in cases.items():
             wait_until_exported(broker, name, {"topic": 2, "tenant": 1}.get(name, 3))
             check_documents(Directory(directory / name).read(), expected_documents(records, keeps))
+
+
+@suite.check("a file sink skips no record of an older copy of the data directory")
+def older_copy():
+    with started() as (broker, directory):
+        add(broker, "out", Directory(directory / "out").settings())
+        wait_until_exported(broker, "out", 1)
+        broker.stop()
+        shutil.copytree(broker.data_dir, directory / "copy")
+        broker.start()
+        for _ in range(5):
+            create(broker, run="first")
+        wait_until_exported(broker, "out", 1)
+        broker.stop()
+        shutil.rmtree(broker.data_dir)
+        shutil.copytree(directory / "copy", broker.data_dir)
+        broker.start()
+        for _ in range(8):
+            create(broker, run="second")
+        wait_for_failure(broker, "out", "elsewhere")
+        (directory / "out/1").rename(directory / "moved")
+        wait_until_exported(broker, "out", 1)
+        values = [it["value"]["value"] for it in Directory(directory / "out").read() if it["valueType"] == "VARIABLE"]
+        expect(values == ['"second"'] * 8, values)
 
 
 @suite.check("a sink from the configuration file continues after a crash, and another one starts from now")

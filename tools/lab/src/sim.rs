@@ -1,5 +1,7 @@
 //! `tidemill-lab sim`: simulates brokers and clients with faults, reproducible from a seed.
 
+use std::io::Write;
+
 use clap::Args;
 use tidemill_checks::linear::JobsEnd;
 use tidemill_model::timer::units::Seconds;
@@ -78,10 +80,9 @@ pub fn run(arguments: &Arguments) -> Result {
     }
     let scenarios = match arguments.scenario.as_deref() {
         Some("list") => {
-            SCENARIOS
-                .into_iter()
-                .chain(cluster_scenarios())
-                .for_each(|(name, what)| println!("{name:<24} {what}"));
+            for (name, what) in SCENARIOS.into_iter().chain(cluster_scenarios()) {
+                writeln!(std::io::stdout(), "{name:<24} {what}")?;
+            }
             return Ok(());
         }
         Some("clusters") => CLUSTER_SCENARIOS.iter().map(|(name, _)| Some(*name)).collect(),

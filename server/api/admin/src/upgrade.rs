@@ -46,10 +46,13 @@ impl ClusterRoutes {
         }
     }
 
-    /// Every broker must be reachable and support the newest formats, or it could never rejoin.
+    /// Every broker in use must be reachable. It and every running spare must support the newest formats, or it could never rejoin.
     fn obstacles(&self) -> Vec<String> {
         let view = self.view();
-        let brokers = view.map().placement().brokers_in_use(view.map().factors());
+        let mut brokers = std::collections::BTreeSet::from_iter(
+            view.map().placement().brokers_in_use(view.map().factors()),
+        );
+        brokers.extend(view.peers().iter().map(|peer| peer.broker).filter(|broker| view.is_alive(*broker)));
         let obstacle = |node_id: BrokerId| match self.release(node_id).filter(|_| view.is_alive(node_id)) {
             None => Some(format!("broker {node_id} is not reachable")),
             Some(release) if release.known < Level::LATEST => {
@@ -136,6 +139,16 @@ pub(crate) mod tests {
         };
         let error = refused(vec![peer(1, alive, "0.5.0")]);
         assert!(error.contains("broker 1 runs Tidemill 0.5.0, broker 2 is not reachable"), "{error}");
+        let switched = Release::own(Level::LATEST, None);
+        let error = refused(vec![peer(1, alive, &switched), peer(2, alive, "0.5.0")]);
+        assert!(error.contains("broker 2 runs Tidemill 0.5.0"), "{error}");
+        let error = refused(vec![
+            peer(1, alive, own),
+            peer(2, alive, own),
+            peer(3, alive, &switched),
+            peer(4, alive, "0.5.0"),
+        ]);
+        assert!(error.contains("broker 4 runs Tidemill 0.5.0"), "{error}");
         let error = refused(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
         assert!(error.contains("broker 2 is not reachable"), "{error}");
         assert_eq!(view.catalog().placement().level(), Level::OLDEST, "nothing was agreed on");

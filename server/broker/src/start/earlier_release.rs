@@ -8,12 +8,17 @@ use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
 use tidemill_directory::DataDirectory;
-use tidemill_net::inquiry::accepts_earlier_release;
+use tidemill_net::inquiry::accepts_level;
 
 use crate::config::{Config, PeerTlsFiles};
 
-/// Fails if a remembered broker or a contact point runs this cluster below the lowest level.
-pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id: u64) -> Result<(), Fatal> {
+/// The remembered brokers and contact points that run this cluster with at most this level.
+fn peers_up_to(
+    config: &Config,
+    directory: &DataDirectory,
+    cluster_id: u64,
+    level: Level,
+) -> Result<Vec<String>, Fatal> {
     let (node, tls) = (
         directory.identity().node_id.node(),
         config.cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?,
@@ -27,14 +32,18 @@ pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id
         let tls = tls.clone();
         background::spawn("probe", move || {
             let mut addresses = peer.to_socket_addrs().into_iter().flatten();
-            addresses.any(|it| accepts_earlier_release(it, tls.as_ref(), node, cluster_id)).then_some(peer)
+            addresses.any(|it| accepts_level(it, tls.as_ref(), node, cluster_id, level)).then_some(peer)
         })
     };
     // They run at once, because each host that is down takes the whole timeout.
     let probes = peers.into_iter().map(probe).collect::<Result<Vec<_>, _>>();
     let probes = probes.map_err(|error| Fatal::new(ExitCode::Machine, error))?;
-    let earlier =
-        Vec::from_iter(probes.into_iter().filter_map(|it| it.join().expect("a panic ends the process")));
+    Ok(probes.into_iter().filter_map(|it| it.join().expect("a panic ends the process")).collect())
+}
+
+/// Fails if a peer runs this cluster below the lowest level.
+pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id: u64) -> Result<(), Fatal> {
+    let earlier = peers_up_to(config, directory, cluster_id, Level::RETIRED)?;
     if earlier.is_empty() {
         return Ok(());
     }
@@ -53,11 +62,18 @@ pub(super) fn leave_behind(config: &Config, directory: &mut DataDirectory) -> Re
     if identity.level >= Level::OLDEST {
         return Ok(());
     }
-    // With the newest level, the handshake refuses an earlier release that the check could not reach. A candidate has no data.
-    let level = if identity.is_candidate() { Level::OLDEST } else { Level::LATEST };
-    if directory.has_peers() && !identity.is_candidate() {
-        check_peers(config, directory, identity.cluster_id)?;
-    }
+    let cluster_id = identity.cluster_id;
+    let level = if identity.is_candidate() {
+        Level::OLDEST
+    } else if directory.has_peers() && !peers_up_to(config, directory, cluster_id, Level::OLDEST)?.is_empty()
+    {
+        check_peers(config, directory, cluster_id)?;
+        // The cluster has moved on without this directory.
+        Level::OLDEST
+    } else {
+        // The handshake then refuses an earlier release that was unreachable.
+        Level::LATEST
+    };
     directory.raise_level(level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     tracing::info!(
         "upgraded the data of release {}; releases before {level} can no longer open it",

@@ -4,7 +4,7 @@
 //! the last file of a partition changes. Its last line tells which records are already there, so none is written twice.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, BufReader, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl Target for Files {
 }
 
 /// The fields of the last record that was written.
-#[derive(Clone, Copy, Default, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Deserialize)]
 struct Last {
     position: i64,
     timestamp: i64,
@@ -101,6 +101,8 @@ struct Appender {
     /// The last file and its length.
     current: Option<(File, u64)>,
     last: Last,
+    /// Whether the files have a record that is newer than the last one, because the log's time was set back.
+    has_time_step: bool,
 }
 
 /// The offset after the last line break before `end`, or 0.
@@ -146,7 +148,15 @@ impl Appender {
             )));
         }
         let (settings, prefix) = (settings.clone(), format!("{stream_id:013}-"));
-        let mut appender = Self { settings, directory, handle, prefix, current: None, last: Last::default() };
+        let mut appender = Self {
+            settings,
+            directory,
+            handle,
+            prefix,
+            current: None,
+            last: Last::default(),
+            has_time_step: false,
+        };
         appender.recover()?;
         Ok(appender)
     }
@@ -180,12 +190,37 @@ impl Appender {
         self.handle.sync_all()
     }
 
+    /// Fails if a record that is about to be skipped is not in the files. An older copy of a data directory reuses positions.
+    fn check_written(&mut self, record: Last) -> io::Result<()> {
+        if record.timestamp <= self.last.timestamp || self.has_time_step {
+            return Ok(());
+        }
+        let bound = format!("{}{:019}.jsonl", self.prefix, record.position);
+        if let Some(name) =
+            list(&self.directory)?.iter().rfind(|name| name.starts_with(&self.prefix) && **name <= bound)
+        {
+            let file = BufReader::new(File::open(self.directory.join(name))?);
+            let mut lines = serde_json::Deserializer::from_reader(file).into_iter::<Last>();
+            let found = lines.find(|line| !line.as_ref().is_ok_and(|it| it.position < record.position));
+            self.has_time_step = found.transpose()? == Some(record);
+        }
+        if self.has_time_step {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "the files have other records at the log's positions, as after a return to a copy of the data directory; move {} \
+             elsewhere, and the sink continues",
+            self.directory.display()
+        )))
+    }
+
     fn append(&mut self, documents: &[Document<'_>]) -> io::Result<()> {
         self.settings.check_space()?;
         let period_ms = i64::from(self.settings.rotate_seconds.get()) * 1000;
         let mut lines = Vec::with_capacity(documents.iter().map(|document| document.json.len() + 1).sum());
         for Document { header, json } in documents {
             if header.position <= self.last.position {
+                self.check_written(Last { position: header.position, timestamp: header.timestamp })?;
                 continue;
             }
             let length = self.current.as_ref().map(|(_, length)| length + lines.len() as u64);
