@@ -17,7 +17,7 @@ use crate::tls::PeerTls;
 const KIND_INQUIRY: u16 = CONTROL_KIND_FIRST + 3;
 const KIND_RESPONSE: u16 = CONTROL_KIND_FIRST + 4;
 
-/// The link number in the hello of [`accepts_level`]. Its refusal is not logged.
+/// The link number in the hello of [`accepts_earlier_release`]. This release refuses it without an error in its log.
 pub(crate) const PROBE_LINK: u32 = u16::MAX as u32;
 
 /// The body of an inquiry.
@@ -54,15 +54,15 @@ pub fn inquire(address: SocketAddr, tls: Option<&PeerTls>, inquiry: &Inquiry) ->
     Ok(frame.expect("the whole frame was read").body.to_vec())
 }
 
-/// Whether a broker of the cluster runs at this address, with at most this level. Only such a broker welcomes a peer of that level.
-pub fn accepts_level(
+/// Whether a broker of the cluster runs at this address below [`Level::OLDEST`]. Only such a broker welcomes a peer of the level
+/// before that.
+pub fn accepts_earlier_release(
     address: SocketAddr,
     tls: Option<&PeerTls>,
     node: u32,
     cluster_id: u64,
-    level: Level,
 ) -> bool {
-    let (level, link) = (u16::from(level.number()), PROBE_LINK);
+    let (level, link) = (u16::from(Level::OLDEST.number() - 1), PROBE_LINK);
     let hello = Hello {
         cluster_id,
         node,

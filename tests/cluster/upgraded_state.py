@@ -125,7 +125,7 @@ def unfinished(old):
         finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 
-@suite.check("an upgraded broker and earlier ones that were unreachable at its start refuse each other")
+@suite.check("brokers of 0.5 that start after an upgraded one follow it to the formats of 0.5, and no further")
 def unreachable(old):
     with Cluster(3, initial_size=1, partitions=2, binary=old, start=False) as cluster:
         first, second, third = cluster.brokers
@@ -139,9 +139,7 @@ def unreachable(old):
         third.binary = TIDEMILL
         third.start()
         cluster.start([first, second])
-        eventually("the refusal", lambda: third.log_lines("runs an older release"))
-        time.sleep(3)
-        same([broker.get("/cluster")["formats"]["inUse"] for broker in (first, second)], ["0.1.0"] * 2)
+        eventually("the formats", lambda: {it.get("/cluster")["formats"]["inUse"] for it in cluster.brokers} == {"0.5.0"})
         for broker in (first, second):
             broker.stop()
             broker.binary = TIDEMILL
@@ -170,7 +168,7 @@ def stale(old):
             cluster.start()
             eventually("the spare", lambda it=first: [row["state"] for row in it.get("/cluster")["brokers"]] == ["ALIVE"] * 3)
             time.sleep(3)
-            same([it.get("/cluster")["formats"]["inUse"] for it in (first, spare)], ["0.5.0", "0.6.0" if is_alone else "0.5.0"])
+            same([it.get("/cluster")["formats"]["inUse"] for it in (first, spare)], ["0.5.0"] * 2)
 
 
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")

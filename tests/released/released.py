@@ -132,10 +132,10 @@ def check_sink(broker, last_key):
 
 def check_data(directory):
     expected = json.loads((directory / "expected.json").read_text())
-    stays = "0.5.0" in (directory / "data/tidemill.toml").read_text()
+    is_restored = "0.6.0" in (directory / "data/tidemill.toml").read_text()
     with archived_broker(directory) as broker:
         formats = broker.get("/cluster")["formats"]
-        expect(formats["inUse"] == ("0.5.0" if stays else formats["newest"]), f"the first start uses {formats}")
+        expect(formats["inUse"] == (formats["newest"] if is_restored else "0.5.0"), f"the first start uses {formats}")
         if has_stores(directory):
             check_searches(broker, expected["searches"])
             # The migrated history does not depend on the files of release 0.2.

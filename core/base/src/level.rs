@@ -20,10 +20,8 @@ pub struct Level(u8);
 impl Level {
     /// The formats of the first release.
     pub const FIRST: Self = Self(0);
-    /// The lowest level at which a broker runs. A data directory with a lower one is raised at the start.
+    /// The lowest level at which a broker runs. A data directory with a lower one is raised to it at the start.
     pub const OLDEST: Self = Self(4);
-    /// The highest level at which no broker of this release runs.
-    pub const RETIRED: Self = Self(Self::OLDEST.0 - 1);
     /// The newest formats that this release knows.
     pub const LATEST: Self = Self(RELEASES.len() as u8 - 1);
 

@@ -232,8 +232,7 @@ impl PeerHub {
         if hello.cluster_id != self.settings.cluster_id {
             return Err(AdoptError::Cluster);
         }
-        let is_refused_probe = hello.link == PROBE_LINK && hello.level < u16::from(self.level.get().number());
-        if is_refused_probe || !self.is_readable_for(hello.node, hello.level) {
+        if hello.link == PROBE_LINK || !self.is_readable_for(hello.node, hello.level) {
             return Err(AdoptError::Release);
         }
         let role = Role::Inbound { node: hello.node, shard: hello.shard, link: hello.link };

@@ -330,33 +330,13 @@ impl ClusterView {
         self.set_peers_of(self.cluster_id(), peers);
     }
 
-    /// Follows a broker that has switched to newer formats. One that has converted an old directory may have done so by itself,
-    /// so only those in use count, and all of them must know the formats.
-    fn adopt_level(&self, peers: &[Peer]) {
-        let own = self.level().get();
-        if peers.iter().all(|peer| Release::of(&peer.member).agreed <= own) {
-            return;
-        }
-        let in_use = self.map().placement().brokers_in_use(self.map().factors());
-        let release =
-            |broker: &BrokerId| Some(Release::of(&peers.iter().find(|peer| peer.broker == *broker)?.member));
-        let releases = in_use
-            .iter()
-            .filter(|broker| **broker != self.broker_id())
-            .map(release)
-            .collect::<Option<Vec<_>>>()
-            .unwrap_or_default();
-        let agreed = releases.iter().map(|it| it.agreed).max();
-        if let Some(agreed) = agreed.filter(|agreed| releases.iter().all(|it| it.known >= *agreed)) {
-            self.catalog.raise_level(agreed);
-        }
-    }
-
     /// Replaces the list with brokers that connect with this cluster ID. Their formats and leaders count only if that is
     /// this broker's cluster.
     pub(crate) fn set_peers_of(&self, cluster_id: u64, peers: Vec<Peer>) {
         let members = if self.member_of() == Some(cluster_id) { &peers[..] } else { &[] };
-        self.adopt_level(members);
+        if let Some(agreed) = members.iter().map(|peer| Release::of(&peer.member).agreed).max() {
+            self.catalog.raise_level(agreed);
+        }
         for peer in members {
             let roles = peer.status.iter().flat_map(|status| &status.roles);
             for role in roles.filter(|role| role.role == RoleKind::Leader) {

@@ -139,15 +139,7 @@ pub(crate) mod tests {
         };
         let error = refused(vec![peer(1, alive, "0.5.0")]);
         assert!(error.contains("broker 1 runs Tidemill 0.5.0, broker 2 is not reachable"), "{error}");
-        let switched = Release::own(Level::LATEST, None);
-        let error = refused(vec![peer(1, alive, &switched), peer(2, alive, "0.5.0")]);
-        assert!(error.contains("broker 2 runs Tidemill 0.5.0"), "{error}");
-        let error = refused(vec![
-            peer(1, alive, own),
-            peer(2, alive, own),
-            peer(3, alive, &switched),
-            peer(4, alive, "0.5.0"),
-        ]);
+        let error = refused(vec![peer(1, alive, own), peer(2, alive, own), peer(4, alive, "0.5.0")]);
         assert!(error.contains("broker 4 runs Tidemill 0.5.0"), "{error}");
         let error = refused(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
         assert!(error.contains("broker 2 is not reachable"), "{error}");

@@ -8,17 +8,12 @@ use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
 use tidemill_directory::DataDirectory;
-use tidemill_net::inquiry::accepts_level;
+use tidemill_net::inquiry::accepts_earlier_release;
 
 use crate::config::{Config, PeerTlsFiles};
 
-/// The remembered brokers and contact points that run this cluster with at most this level.
-fn peers_up_to(
-    config: &Config,
-    directory: &DataDirectory,
-    cluster_id: u64,
-    level: Level,
-) -> Result<Vec<String>, Fatal> {
+/// Fails if a remembered broker or a contact point runs this cluster below the lowest level.
+pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id: u64) -> Result<(), Fatal> {
     let (node, tls) = (
         directory.identity().node_id.node(),
         config.cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?,
@@ -32,18 +27,14 @@ fn peers_up_to(
         let tls = tls.clone();
         background::spawn("probe", move || {
             let mut addresses = peer.to_socket_addrs().into_iter().flatten();
-            addresses.any(|it| accepts_level(it, tls.as_ref(), node, cluster_id, level)).then_some(peer)
+            addresses.any(|it| accepts_earlier_release(it, tls.as_ref(), node, cluster_id)).then_some(peer)
         })
     };
     // They run at once, because each host that is down takes the whole timeout.
     let probes = peers.into_iter().map(probe).collect::<Result<Vec<_>, _>>();
     let probes = probes.map_err(|error| Fatal::new(ExitCode::Machine, error))?;
-    Ok(probes.into_iter().filter_map(|it| it.join().expect("a panic ends the process")).collect())
-}
-
-/// Fails if a peer runs this cluster below the lowest level.
-pub(super) fn check_peers(config: &Config, directory: &DataDirectory, cluster_id: u64) -> Result<(), Fatal> {
-    let earlier = peers_up_to(config, directory, cluster_id, Level::RETIRED)?;
+    let earlier =
+        Vec::from_iter(probes.into_iter().filter_map(|it| it.join().expect("a panic ends the process")));
     if earlier.is_empty() {
         return Ok(());
     }
@@ -62,18 +53,11 @@ pub(super) fn leave_behind(config: &Config, directory: &mut DataDirectory) -> Re
     if identity.level >= Level::OLDEST {
         return Ok(());
     }
-    let cluster_id = identity.cluster_id;
-    let level = if identity.is_candidate() {
-        Level::OLDEST
-    } else if directory.has_peers() && !peers_up_to(config, directory, cluster_id, Level::OLDEST)?.is_empty()
-    {
-        check_peers(config, directory, cluster_id)?;
-        // The cluster has moved on without this directory.
-        Level::OLDEST
-    } else {
-        // The handshake then refuses an earlier release that was unreachable.
-        Level::LATEST
-    };
+    // Gossip spreads the level, so a higher one would finish the upgrade of a cluster that has left this directory behind.
+    let level = Level::OLDEST;
+    if directory.has_peers() && !identity.is_candidate() {
+        check_peers(config, directory, identity.cluster_id)?;
+    }
     directory.raise_level(level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     tracing::info!(
         "upgraded the data of release {}; releases before {level} can no longer open it",

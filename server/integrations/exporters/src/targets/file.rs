@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
+use std::iter::Peekable;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -86,7 +87,7 @@ impl Target for Files {
 }
 
 /// The fields of the last record that was written.
-#[derive(Clone, Copy, Default, PartialEq, Deserialize)]
+#[derive(Clone, Copy, Default, Deserialize)]
 struct Last {
     position: i64,
     timestamp: i64,
@@ -101,8 +102,8 @@ struct Appender {
     /// The last file and its length.
     current: Option<(File, u64)>,
     last: Last,
-    /// Whether the files have a record that is newer than the last one, because the log's time was set back.
-    has_time_step: bool,
+    /// The records of the files, from the last one that was skipped.
+    written: Option<Peekable<Box<dyn Iterator<Item = Last> + Send>>>,
 }
 
 /// The offset after the last line break before `end`, or 0.
@@ -148,15 +149,8 @@ impl Appender {
             )));
         }
         let (settings, prefix) = (settings.clone(), format!("{stream_id:013}-"));
-        let mut appender = Self {
-            settings,
-            directory,
-            handle,
-            prefix,
-            current: None,
-            last: Last::default(),
-            has_time_step: false,
-        };
+        let mut appender =
+            Self { settings, directory, handle, prefix, current: None, last: Last::default(), written: None };
         appender.recover()?;
         Ok(appender)
     }
@@ -190,21 +184,31 @@ impl Appender {
         self.handle.sync_all()
     }
 
-    /// Fails if a record that is about to be skipped is not in the files. An older copy of a data directory reuses positions.
+    /// The records in the remaining files of this stream, from the file that can have a position.
+    fn read_from(&self, position: i64) -> io::Result<Box<dyn Iterator<Item = Last> + Send>> {
+        let (bound, mut names) = (format!("{}{position:019}.jsonl", self.prefix), list(&self.directory)?);
+        names.retain(|name| name.starts_with(&self.prefix));
+        names.drain(..names.partition_point(|name| *name <= bound).saturating_sub(1));
+        let directory = self.directory.clone();
+        let files = names.into_iter().filter_map(move |name| File::open(directory.join(name)).ok());
+        Ok(Box::new(files.flat_map(|file| {
+            serde_json::Deserializer::from_reader(BufReader::new(file)).into_iter().map_while(Result::ok)
+        })))
+    }
+
+    /// Fails if a record that is about to be skipped was never written. An older copy of a data directory reuses positions.
     fn check_written(&mut self, record: Last) -> io::Result<()> {
-        if record.timestamp <= self.last.timestamp || self.has_time_step {
-            return Ok(());
+        if self.written.is_none() {
+            self.written = Some(self.read_from(record.position)?.peekable());
         }
-        let bound = format!("{}{:019}.jsonl", self.prefix, record.position);
-        if let Some(name) =
-            list(&self.directory)?.iter().rfind(|name| name.starts_with(&self.prefix) && **name <= bound)
-        {
-            let file = BufReader::new(File::open(self.directory.join(name))?);
-            let mut lines = serde_json::Deserializer::from_reader(file).into_iter::<Last>();
-            let found = lines.find(|line| !line.as_ref().is_ok_and(|it| it.position < record.position));
-            self.has_time_step = found.transpose()? == Some(record);
-        }
-        if self.has_time_step {
+        let written = self.written.as_mut().expect("it was just opened");
+        while written.next_if(|it| it.position < record.position).is_some() {}
+        let is_written = match written.peek().filter(|it| it.position == record.position) {
+            Some(line) => line.timestamp == record.timestamp,
+            // Its file was moved, or is on another broker.
+            None => record.timestamp <= self.last.timestamp,
+        };
+        if is_written {
             return Ok(());
         }
         Err(io::Error::other(format!(
@@ -223,6 +227,7 @@ impl Appender {
                 self.check_written(Last { position: header.position, timestamp: header.timestamp })?;
                 continue;
             }
+            self.written = None;
             let length = self.current.as_ref().map(|(_, length)| length + lines.len() as u64);
             let is_new_period = header.timestamp / period_ms != self.last.timestamp / period_ms;
             if is_new_period || length.is_none_or(|length| length >= self.settings.rotate_bytes.0) {
