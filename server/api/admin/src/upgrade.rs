@@ -46,7 +46,8 @@ impl ClusterRoutes {
         }
     }
 
-    /// Every broker in use must be reachable. It and every running spare must support the newest formats, or it could never rejoin.
+    /// Every broker in use must be reachable. It and every running spare must know the newest formats, or it could never
+    /// rejoin.
     fn obstacles(&self) -> Vec<String> {
         let view = self.view();
         let mut brokers = std::collections::BTreeSet::from_iter(
