@@ -83,7 +83,14 @@ def check_late(broker):
     jobs = broker.activate("ship", 20)
     for job in jobs:
         broker.post(f"jobs/{job['jobKey']}/failure", {"retries": 0, "errorMessage": "no credit"})
-    eventually("the compaction of the log", lambda: next(broker.records())["position"] > 1)
+
+    def is_compacted():
+        # An idle broker takes no further snapshot. These messages only extend the log.
+        for _ in range(100):
+            broker.post("messages/publication", {"name": "filler", "timeToLive": 0, "variables": {"text": text}})
+        return next(broker.records())["position"] > 1
+
+    eventually("the compaction of the log", is_compacted)
     seen = what_runs(broker)
     assert len(seen["process-instances"]) == COUNT_LATE and len(seen["incidents"]) == len(jobs) > 0
     broker.stop()

@@ -125,7 +125,7 @@ def unfinished(old):
         finish_instances(third, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 
-@suite.check("brokers of 0.5 that start after an upgraded one follow it to the formats of 0.5, and no further")
+@suite.check("brokers of 0.5 with an unfinished upgrade that start after an upgraded one are refused, and keep their formats")
 def unreachable(old):
     with Cluster(3, initial_size=1, partitions=2, binary=old, start=False) as cluster:
         first, second, third = cluster.brokers
@@ -139,13 +139,19 @@ def unreachable(old):
         third.binary = TIDEMILL
         third.start()
         cluster.start([first, second])
-        eventually("the formats", lambda: {it.get("/cluster")["formats"]["inUse"] for it in cluster.brokers} == {"0.5.0"})
+        eventually("the refusal", lambda: third.log_lines("refusing a broker that runs an older release"))
+        time.sleep(3)
+        same([it.get("/cluster")["formats"]["inUse"] for it in cluster.brokers], ["0.1.0"] * 3)
+        third.stop()
+        third.binary = old
+        third.fails_to_start("needs Tidemill 0.6.0")
+        third.binary = TIDEMILL
         for broker in (first, second):
             broker.stop()
             broker.binary = TIDEMILL
         cluster.start()
         cluster.wait_for_leaders()
-        eventually("the upgraded peer", lambda: [it["state"] for it in first.get("/cluster")["brokers"]] == ["ALIVE"] * 3)
+        eventually("the formats", lambda: [it["formats"] for it in first.get("/cluster")["brokers"]] == ["0.5.0"] * 3)
         finish_instances(first, json.loads((cluster.directory / "expected.json").read_text())["instances"])
 
 

@@ -77,7 +77,7 @@ def filters():
 @suite.check("a file sink skips no record of an older copy of the data directory")
 def older_copy():
     with started() as (broker, directory):
-        add(broker, "out", Directory(directory / "out").settings())
+        add(broker, "out", Directory(directory / "out", **{"rotate-bytes": 1}).settings())
         wait_until_exported(broker, "out", 1)
         broker.stop()
         shutil.copytree(broker.data_dir, directory / "copy")
@@ -86,6 +86,9 @@ def older_copy():
             create(broker, run="first")
         wait_until_exported(broker, "out", 1)
         broker.stop()
+        # The files that could be compared with the new records have been shipped.
+        for path in sorted((directory / "out/1").iterdir())[:-1]:
+            path.unlink()
         shutil.rmtree(broker.data_dir)
         shutil.copytree(directory / "copy", broker.data_dir)
         broker.start()

@@ -26,6 +26,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut received: json::Received<ClusterState> = connection.get_json("/cluster")?;
     let cluster = &mut received.body;
     include_newer_brokers(cluster);
+    received.json["formats"] = serde_json::json!(cluster.formats);
     if arguments.finish && cluster.formats.in_use != cluster.formats.newest {
         return Err(CliError::Other(summary(&cluster.formats)));
     }

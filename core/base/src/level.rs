@@ -3,8 +3,8 @@
 //! A release reads the stored formats of all earlier ones. It writes only what every broker of its cluster can read: the
 //! formats of the agreed level. The level of a cluster never falls, so an older release can come back until it rises.
 //!
-//! A broker never runs below [`Level::OLDEST`]. To add a level, add its release to [`RELEASES`], and write its formats only
-//! once the [`AgreedLevel`] has reached it.
+//! A broker never writes formats below [`Level::OLDEST`]. To add a level, add its release to [`RELEASES`], and write its
+//! formats only once the [`AgreedLevel`] has reached it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct Level(u8);
 impl Level {
     /// The formats of the first release.
     pub const FIRST: Self = Self(0);
-    /// The lowest level at which a broker runs. A data directory with a lower one is raised to it at the start.
+    /// The lowest level whose formats a broker writes. A cluster with a lower one reaches it when all brokers are upgraded.
     pub const OLDEST: Self = Self(4);
     /// The newest formats that this release knows.
     pub const LATEST: Self = Self(RELEASES.len() as u8 - 1);
@@ -28,6 +28,12 @@ impl Level {
     /// Its number, for storage and protocols.
     pub const fn number(self) -> u8 {
         self.0
+    }
+
+    /// The level that a peer must know when this one is agreed. Below the lowest level, a peer that knows no more than that
+    /// one may still serve older brokers, which could not read what it receives.
+    pub fn needed_of_peers(self) -> Self {
+        if self < Self::OLDEST { Self(Self::OLDEST.0 + 1) } else { self }
     }
 
     /// The first release that knows it.

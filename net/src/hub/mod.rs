@@ -157,7 +157,7 @@ impl PeerHub {
 
     /// Whether a broker with this level can read what is sent here. If not, that is logged from time to time.
     fn is_readable_for(&mut self, node: u32, level: u16) -> bool {
-        let needed = self.level.get();
+        let needed = self.level.get().needed_of_peers();
         if level >= u16::from(needed.number()) {
             return true;
         }

@@ -131,7 +131,7 @@ impl ReplicaPlacement {
     /// The initial placement in a cluster of `broker_count` brokers.
     pub fn with_initial_brokers(broker_count: u32) -> Self {
         let initial_members = BrokerId::below(broker_count).collect();
-        let level = Level::OLDEST;
+        let level = Level::FIRST;
         Self { initial_members, rosters: Vec::new(), moved: BTreeMap::new(), change: 0, level }
     }
 

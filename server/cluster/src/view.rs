@@ -10,7 +10,7 @@ use crate::topology::{Broker, Health, Replica, Role, Topology, TopologySource};
 use crate::{Capacity, Topic, TopicDirectory};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::AgreedLevel;
+use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::{PARTITION_COUNT_MAX, PARTITIONS_PER_SHARD_MAX};
 use tidemill_net::Discovery;
 use tidemill_net::gossip::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};
@@ -337,6 +337,9 @@ impl ClusterView {
         if let Some(agreed) = members.iter().map(|peer| Release::of(&peer.member).agreed).max() {
             self.catalog.raise_level(agreed);
         }
+        if self.level.get() < Level::OLDEST && self.are_all_upgraded(members) {
+            self.catalog.raise_level(Level::OLDEST);
+        }
         for peer in members {
             let roles = peer.status.iter().flat_map(|status| &status.roles);
             for role in roles.filter(|role| role.role == RoleKind::Leader) {
@@ -347,6 +350,15 @@ impl ClusterView {
         }
         *self.locked() = peers;
         self.note_peers_changed();
+    }
+
+    /// Whether each broker in use has been seen with a release that never writes formats below the lowest level.
+    fn are_all_upgraded(&self, members: &[Peer]) -> bool {
+        let is_upgraded = |broker: BrokerId| {
+            members.iter().any(|it| it.broker == broker && Release::of(&it.member).known > Level::OLDEST)
+        };
+        let brokers = self.map.placement().brokers_in_use(self.map.factors());
+        brokers.into_iter().all(|broker| broker == self.broker_id() || is_upgraded(broker))
     }
 
     pub(crate) fn note_peers_changed(&self) {

@@ -189,6 +189,10 @@ fn a_directory_names_the_release_that_it_needs() {
     fs::create_dir_all(&path).unwrap();
     let identity_file = path.join("tidemill.toml");
     fs::write(&identity_file, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
+    open(&path, None, 1, 8).unwrap().update(|_| {}).unwrap();
+    let text = fs::read_to_string(&identity_file).unwrap();
+    assert!(text.contains("\"needs Tidemill 0.6.0 or later to finish its upgrade from 0.1.0\"\n"), "{text}");
+    assert_eq!(open(&path, None, 1, 8).unwrap().placement().level(), Level::FIRST);
     open(&path, None, 1, 8).unwrap().update(|it| it.level = Level::LATEST).unwrap();
     let text = fs::read_to_string(&identity_file).unwrap();
     assert!(text.contains("format = \"needs Tidemill 0.6.0 or later\"\n"), "{text}");

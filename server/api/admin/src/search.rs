@@ -91,12 +91,6 @@ impl LocalHistory for BrokerHistory {
         let (history, lagging) = self.catch_up(scope);
         let result = match lookup {
             Lookup::Records(query) => self.records(&history, query, scope),
-            // An unknown instance has an empty list, which would hide that its history is not open yet.
-            Lookup::SequenceFlows(key) | Lookup::ElementCounts(key)
-                if !history.incomplete().is_empty() && history.span_of(*key)?.is_none() =>
-            {
-                Err(SearchError::not_found(&PROCESS_INSTANCES, *key))
-            }
             _ => history.lookup(lookup),
         };
         match result {

@@ -64,11 +64,9 @@ fn name_id(identity: &Identity) -> u64 {
 /// A directory that is started with another address and other contact points is probably a copy for a test. It must not
 /// find its way back to the original cluster through the members that it remembers.
 fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<EpochRecord> {
-    let (address, contact_points) =
-        (config.cluster.advertised_peer_addr.clone(), config.cluster.contact_points.clone());
     let blank = EpochRecord {
-        address: address.clone(),
-        contact_points: contact_points.clone(),
+        address: config.cluster.advertised_peer_addr.clone(),
+        contact_points: config.cluster.contact_points.clone(),
         ..EpochRecord::default()
     };
     let has_replicas =
@@ -77,6 +75,7 @@ fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<Ep
     let Some(stored) = directory.epochs(&blank).map_err(std::io::Error::other)? else {
         return Ok(EpochRecord { own, ..blank });
     };
+    let EpochRecord { address, contact_points, .. } = blank;
     if stored.address != address && !contact_points.is_empty() && stored.contact_points != contact_points {
         tracing::warn!(
             "the peer address and the contact points have changed, so the remembered brokers are not contacted"

@@ -1,4 +1,4 @@
-//! Keeps a broker away from a cluster that runs below [`Level::OLDEST`], and raises a data directory from such a level.
+//! Keeps a broker away from a cluster that runs below [`Level::OLDEST`], and closes its data directory to earlier releases.
 
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
@@ -53,15 +53,13 @@ pub(super) fn leave_behind(config: &Config, directory: &mut DataDirectory) -> Re
     if identity.level >= Level::OLDEST {
         return Ok(());
     }
-    // Gossip spreads the level, so a higher one would finish the upgrade of a cluster that has left this directory behind.
-    let level = Level::OLDEST;
-    if directory.has_peers() && !identity.is_candidate() {
+    let is_member = directory.has_peers() && !identity.is_candidate();
+    if is_member {
         check_peers(config, directory, identity.cluster_id)?;
     }
+    // Gossip would spread a higher level to peers that did not respond, so a member keeps its level until it has seen them all.
+    let level = if is_member { identity.level } else { Level::OLDEST };
     directory.raise_level(level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
-    tracing::info!(
-        "upgraded the data of release {}; releases before {level} can no longer open it",
-        identity.level
-    );
+    tracing::info!("upgrading the data of release {}, which can no longer open it", identity.level);
     Ok(())
 }

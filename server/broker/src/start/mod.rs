@@ -70,7 +70,10 @@ pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoi
 /// Warns about an unfinished upgrade, which keeps new features from clients.
 fn warn_of_old_formats(directory: &DataDirectory) {
     let level = directory.placement().level();
-    if level < Level::LATEST && !directory.is_new() && !directory.identity().is_candidate() {
+    if (Level::OLDEST..Level::LATEST).contains(&level)
+        && !directory.is_new()
+        && !directory.identity().is_candidate()
+    {
         tracing::warn!(
             "the data is still in the formats of release {level}, so a downgrade remains possible; run `tidemill cluster \
              upgrade` to check whether the upgrade can be finished"

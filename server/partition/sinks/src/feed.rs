@@ -148,6 +148,21 @@ pub(crate) fn first_timestamp_after(journal: &JournalHandle, index: u64) -> Opti
     Some(RecordView::read(&bytes).ok()?.0.header.timestamp)
 }
 
+/// The timestamp of the record at `position`, which need not be committed; `None` if the log ends before it.
+///
+/// # Errors
+/// The record has been removed, or cannot be read.
+pub fn timestamp_at(journal: &JournalHandle, position: i64) -> Result<Option<i64>, ReadError> {
+    let (mut reader, mut bytes) = (journal.log_reader(), Vec::new());
+    reader.seek_position(position)?;
+    while bytes.is_empty() {
+        let Some(entry) = reader.next()? else { return Ok(None) };
+        compact::expand_into(entry.records(), &mut bytes);
+    }
+    let mut headers = tidemill_record::records(&bytes).flatten().map(|record| record.header);
+    Ok(headers.find(|header| header.position == position).map(|header| header.timestamp))
+}
+
 /// The position after entry `index`, without a chain value. Its `next_position` is only an estimate if no committed
 /// record follows, so it is suitable for the status of a sink, but not for reading.
 pub fn position_after(journal: &JournalHandle, index: u64) -> SinkPosition {

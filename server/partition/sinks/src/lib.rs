@@ -33,7 +33,7 @@ mod status;
 
 pub use backfill::{BackfillSource, TakeRecord};
 pub use error::RemoveError;
-pub use feed::{Batch, oldest_position, position_after, read_batch};
+pub use feed::{Batch, oldest_position, position_after, read_batch, timestamp_at};
 pub use position::{Gap, SinkPosition};
 pub use registry::{Sinks, UnknownSink};
 pub use runner::{Delay, SinkRunner};

@@ -220,11 +220,14 @@ fn a_partition_is_incomplete_at_every_step_of_a_rebuild() {
         drop(history.open(PartitionId::FIRST).unwrap());
         assert_eq!(history.incomplete(), [PartitionId::FIRST]);
         let mut store = repaired(&history, 1);
+        let unknown = tidemill_search::Lookup::SequenceFlows(i64::MAX);
         for batch in log.batches(store.acknowledged(), 100) {
             assert_eq!(history.incomplete(), [PartitionId::FIRST]);
+            assert!(history.lookup(&unknown).is_err(), "an empty list would be a guess");
             store.deliver(&batch).and_then(|()| store.flush()).unwrap();
         }
         assert_eq!(history.incomplete(), []);
+        assert!(history.lookup(&unknown).is_ok());
     }
 }
 

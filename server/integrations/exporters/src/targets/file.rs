@@ -4,8 +4,7 @@
 //! the last file of a partition changes. Its last line tells which records are already there, so none is written twice.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Write};
-use std::iter::Peekable;
+use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +13,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::size::{ByteCount, Size};
-use tidemill_sinks::Failure;
+use tidemill_journal::ReadError;
+use tidemill_sinks::{Failure, timestamp_at};
 
 use super::Environment;
 use crate::definition::options;
@@ -82,6 +82,7 @@ impl Target for Files {
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
         let appender = Appender::open(self, context.partition, context.stream_id)
             .map_err(|error| self.failure(error))?;
+        appender.check_log(&context)?;
         DocumentExporter::open(context, appender, BatchSize::new(usize::MAX, Size(4 << 20))?)
     }
 }
@@ -102,8 +103,6 @@ struct Appender {
     /// The last file and its length.
     current: Option<(File, u64)>,
     last: Last,
-    /// The records of the files, from the last one that was skipped.
-    written: Option<Peekable<Box<dyn Iterator<Item = Last> + Send>>>,
 }
 
 /// The offset after the last line break before `end`, or 0.
@@ -149,8 +148,7 @@ impl Appender {
             )));
         }
         let (settings, prefix) = (settings.clone(), format!("{stream_id:013}-"));
-        let mut appender =
-            Self { settings, directory, handle, prefix, current: None, last: Last::default(), written: None };
+        let mut appender = Self { settings, directory, handle, prefix, current: None, last: Last::default() };
         appender.recover()?;
         Ok(appender)
     }
@@ -184,38 +182,23 @@ impl Appender {
         self.handle.sync_all()
     }
 
-    /// The records in the remaining files of this stream, from the file that can have a position.
-    fn read_from(&self, position: i64) -> io::Result<Box<dyn Iterator<Item = Last> + Send>> {
-        let (bound, mut names) = (format!("{}{position:019}.jsonl", self.prefix), list(&self.directory)?);
-        names.retain(|name| name.starts_with(&self.prefix));
-        names.drain(..names.partition_point(|name| *name <= bound).saturating_sub(1));
-        let directory = self.directory.clone();
-        let files = names.into_iter().filter_map(move |name| File::open(directory.join(name)).ok());
-        Ok(Box::new(files.flat_map(|file| {
-            serde_json::Deserializer::from_reader(BufReader::new(file)).into_iter().map_while(Result::ok)
-        })))
-    }
-
-    /// Fails if a record that is about to be skipped was never written. An older copy of a data directory reuses positions.
-    fn check_written(&mut self, record: Last) -> io::Result<()> {
-        if self.written.is_none() {
-            self.written = Some(self.read_from(record.position)?.peekable());
-        }
-        let written = self.written.as_mut().expect("it was just opened");
-        while written.next_if(|it| it.position < record.position).is_some() {}
-        let is_written = match written.peek().filter(|it| it.position == record.position) {
-            Some(line) => line.timestamp == record.timestamp,
-            // Its file was moved, or is on another broker.
-            None => record.timestamp <= self.last.timestamp,
-        };
-        if is_written {
+    /// Fails unless the records that will be skipped are those in the files. An older copy of a data directory reuses positions.
+    fn check_log(&self, context: &Context) -> Result<(), Failure> {
+        if self.last.position < context.place.next_position {
             return Ok(());
         }
-        Err(io::Error::other(format!(
-            "the files have other records at the log's positions, as after a return to a copy of the data directory; move {} \
-             elsewhere, and the sink continues",
-            self.directory.display()
-        )))
+        let journal = context.sinks.journal(context.partition).ok_or("the partition has moved")?;
+        match timestamp_at(&journal, self.last.position) {
+            Ok(timestamp) if timestamp == Some(self.last.timestamp) => Ok(()),
+            // The log begins after the files.
+            Err(ReadError::Compacted { .. }) => Ok(()),
+            Err(error) => Err(Failure::of(error)),
+            Ok(_) => Err(Failure::from(format!(
+                "the files have records that the log does not have, as after a return to a copy of the data directory; move {} \
+                 elsewhere, and the sink continues",
+                self.directory.display()
+            ))),
+        }
     }
 
     fn append(&mut self, documents: &[Document<'_>]) -> io::Result<()> {
@@ -224,10 +207,8 @@ impl Appender {
         let mut lines = Vec::with_capacity(documents.iter().map(|document| document.json.len() + 1).sum());
         for Document { header, json } in documents {
             if header.position <= self.last.position {
-                self.check_written(Last { position: header.position, timestamp: header.timestamp })?;
                 continue;
             }
-            self.written = None;
             let length = self.current.as_ref().map(|(_, length)| length + lines.len() as u64);
             let is_new_period = header.timestamp / period_ms != self.last.timestamp / period_ms;
             if is_new_period || length.is_none_or(|length| length >= self.settings.rotate_bytes.0) {

@@ -44,7 +44,14 @@ impl History {
     /// # Errors
     /// There is no such key, the search timed out, or the disk failed.
     pub fn lookup(&self, lookup: &Lookup) -> Found {
-        self.check_corruption(self.sources().and_then(|sources| sources.lookup_anywhere(lookup)))
+        self.check_corruption(self.sources().and_then(|sources| {
+            let response = sources.lookup_anywhere(lookup)?;
+            // An unknown item has empty lists, which would hide that its rows are only missing for now.
+            if let Some((entity, id)) = subject(lookup).filter(|_| !self.incomplete().is_empty()) {
+                sources.item(entity, id)?;
+            }
+            Ok(response)
+        }))
     }
 }
 
