@@ -471,6 +471,7 @@ fn write_key(path: &Path) -> Result<(), CliError> {
 
 /// Runs the subcommand.
 pub fn run(verb: &Verb) -> Result<(), CliError> {
+    tidemill_broker::start::keep_files_private();
     match verb {
         Verb::Create(arguments) => create(arguments),
         Verb::List(arguments) => list_all(arguments),

@@ -68,6 +68,7 @@ pub fn run(arguments: Arguments) -> Result<(), CliError> {
     block_on(async { check_access(&broker()).await })?;
 
     let signals = StopSignals::install().map_err(CliError::other)?;
+    let zone = std::sync::Arc::new(move || zone);
     let host = Host { broker: broker(), secrets, registry: Registry::new(), clock: clock.clone(), zone };
     let connectors = Connectors::start(config, host).map_err(CliError::other)?;
     if let Some(address) = metrics_addr {

@@ -12,7 +12,7 @@ use clap::builder::BoolishValueParser;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
-use tidemill_broker::config::{ConnectorKind, Development, HistoryChoice, Settings};
+use tidemill_broker::config::{ClusterFlags, ConnectorKind, Development, HistoryChoice, Settings};
 use tidemill_broker::start::Endpoints;
 
 use super::login::Login;
@@ -108,7 +108,7 @@ fn apply_defaults(
         http_addr: free.clone(),
         rest_addr: free,
         mcp: Some(true),
-        history: Some(HistoryChoice::Full),
+        shared: ClusterFlags { history: Some(HistoryChoice::Full), ..ClusterFlags::default() },
         controlled_clock: Some(true),
         allow_purge: Some(true),
         connectors: tidemill_connectors::Settings {

@@ -61,8 +61,12 @@ fn among(verb: &str, variables: impl Iterator<Item = (String, String)>) -> Vec<U
     known.extend(JOB_VARIABLES.map(str::to_owned));
     read_by(&all, &mut known);
     read_by(all.find_subcommand(verb).expect("a verb of the command line"), &mut meant);
+    let secrets = tidemill_secrets::SecretSettings::default().secrets_env_prefix();
     let is_unread = |(name, value): &(String, String)| {
-        name.starts_with(PREFIX) && !known.contains(name) && !is_of_orchestrator(name, value)
+        name.starts_with(PREFIX)
+            && !name.starts_with(&secrets)
+            && !known.contains(name)
+            && !is_of_orchestrator(name, value)
     };
     let mut unread: Vec<Unread> = variables
         .filter(is_unread)

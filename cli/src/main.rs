@@ -103,7 +103,7 @@ enum Verb {
     /// Use this command to keep the brokers away from the internet. It serves all topics that its credentials give access to,
     /// unless you specify --topic. You can run several of these processes for one cluster.
     Connectors(Box<connectors::Arguments>),
-    /// Write a configuration file that documents every setting
+    /// Write a configuration file that documents every setting, or all files of a production cluster
     ///
     /// Settings that you specify as options, or in the file given with --config, are enabled in the new file. All others are
     /// commented out.

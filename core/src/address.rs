@@ -124,6 +124,7 @@ impl Address {
 pub struct BrokerAddress {
     address: Address,
     is_tls: bool,
+    has_scheme: bool,
 }
 
 impl BrokerAddress {
@@ -134,7 +135,11 @@ impl BrokerAddress {
             Some((_, rest)) => Address::parse(rest.strip_suffix('/').unwrap_or(rest), Some(port)),
             None => Address::parse(text, Some(port)),
         };
-        Ok(Self { address: address?.reachable()?, is_tls: secure.is_some() })
+        Ok(Self {
+            address: address?.reachable()?,
+            is_tls: secure.is_some(),
+            has_scheme: text.contains("://"),
+        })
     }
 
     /// Parses the address of a broker's gRPC endpoint.
@@ -156,6 +161,19 @@ impl BrokerAddress {
     /// Whether connections use TLS.
     pub fn is_tls(&self) -> bool {
         self.is_tls
+    }
+
+    /// Whether data would leave this machine unencrypted, although the address does not ask for that with `http://`.
+    pub fn is_clear_text_by_default(&self) -> bool {
+        let resolved =
+            || (self.address.host.as_str(), self.address.port).to_socket_addrs().into_iter().flatten();
+        !self.has_scheme && resolved().any(|it| !it.ip().is_loopback() && !it.ip().is_unspecified())
+    }
+
+    /// The same host with another port.
+    #[must_use]
+    pub fn with_port(&self, port: u16) -> Self {
+        Self { address: Address { port, ..self.address.clone() }, ..self.clone() }
     }
 
     /// The address with its scheme.

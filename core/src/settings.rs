@@ -96,11 +96,11 @@ macro_rules! settings {
         }
 
         /// clap's derive calls this for the attribute `setting`.
-        trait Setting {
+        trait SettingArg {
             fn setting(self, default: &str) -> Self;
         }
 
-        impl Setting for clap::Arg {
+        impl SettingArg for clap::Arg {
             fn setting(mut self, default: &str) -> Self {
                 let with_default = |help: &clap::builder::StyledStr| match help.to_string() {
                     text if text.contains("\n\n") => text.replacen("\n\n", &format!("{default}\n\n"), 1),

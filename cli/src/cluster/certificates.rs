@@ -1,4 +1,4 @@
-//! `tidemill cluster certificates`: creates a CA and the certificates for TLS between brokers.
+//! `tidemill cluster certificates`: creates a CA and the certificates for TLS between brokers, and optionally for their clients.
 
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write;
@@ -13,6 +13,7 @@ use rcgen::{
 };
 use serde_json::json;
 use tidemill_cluster::BROKER_COUNT_MAX;
+use tidemill_core::address::Address;
 use tidemill_core::time::Clock;
 use tidemill_model::timer::units::Days;
 use tidemill_net::tls::{read_certificates, read_pem};
@@ -24,7 +25,10 @@ const DAY: Duration = Duration::from_secs(86_400);
 const CA_NAME: &str = "Tidemill peer CA";
 const CA_DAYS: u32 = 7300;
 const PUBLIC: u32 = 0o644;
-const PRIVATE: u32 = 0o600;
+/// The mode of a file that only its owner may read.
+pub const PRIVATE: u32 = 0o600;
+/// The lifetime of a broker's certificate, unless another is given.
+pub const DAYS_DEFAULT: u32 = 730;
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -35,33 +39,41 @@ pub struct Arguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(BROKER_COUNT_MAX)))]
     brokers: u32,
     /// Lifetime of the brokers' certificates, in days
-    #[arg(long, value_name = "DAYS", default_value_t = 730)]
+    #[arg(long, value_name = "DAYS", default_value_t = DAYS_DEFAULT)]
     #[arg(value_parser = |text: &str| Days::within::<u32>(text, 1..=3650))]
     days: u32,
+    /// Host of each broker, in the order of their node IDs. Its certificate then also serves clients, as --tls-cert
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = parse_host)]
+    hosts: Vec<String>,
+    /// Further names at which clients reach any broker, such as that of a load balancer
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = parse_host)]
+    names: Vec<String>,
+}
+
+/// The names at which clients reach the brokers.
+pub struct Hosts {
+    /// The host of each broker.
+    pub brokers: Vec<String>,
+    /// Names of all of them.
+    pub names: Vec<String>,
+}
+
+/// Parses a host name or an IP address.
+pub fn parse_host(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let address = Address::parse(text, Some(1)).and_then(Address::reachable).ok();
+    let host =
+        address.map(|it| it.host).filter(|host| host.eq_ignore_ascii_case(text.trim_matches(['[', ']'])));
+    host.ok_or_else(|| "expected a host name or an IP address, without a port".to_owned())
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let directory = &arguments.directory;
-    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed("create", directory))?;
-    let mut created = Vec::new();
-    let issuer = authority(directory, &mut created)?;
-    for broker in 0..arguments.brokers {
-        let name = format!("broker-{broker}");
-        let (certificate_path, key_path) =
-            (directory.join(format!("{name}.pem")), directory.join(format!("{name}.key")));
-        if certificate_path.exists() {
-            continue;
-        }
-        let mut parameters = parameters(&name, vec![format!("{name}.peers.tidemill")], arguments.days)?;
-        parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        parameters.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        parameters.use_authority_key_identifier_extension = true;
-        let key = key_at(&key_path, &mut created)?;
-        let certificate = parameters.signed_by(&key, &issuer).map_err(cannot_sign)?;
-        write_new(&certificate_path, &certificate.pem(), PUBLIC, &mut created)?;
+pub fn run(Arguments { directory, brokers, days, hosts, names }: &Arguments) -> Result<(), CliError> {
+    if !hosts.is_empty() && hosts.len() != *brokers as usize {
+        return Err(CliError::Other(format!("--hosts must name one host for each of the {brokers} brokers")));
     }
+    let created =
+        create(directory, *brokers, &Hosts { brokers: hosts.clone(), names: names.clone() }, *days)?;
     let text = format!(
         "created {} file(s) in {}\ncopy ca.pem, broker-N.pem and broker-N.key to broker N, and start it with\n  \
          --peer-tls-ca ca.pem --peer-tls-cert broker-N.pem --peer-tls-key broker-N.key\nkeep ca.key secret, and do not \
@@ -71,6 +83,37 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     );
     output::result_lines(json!({"created": created}), &Vec::from_iter(text.lines()));
     Ok(())
+}
+
+/// Creates the missing files in a directory, and returns their paths.
+pub fn create(
+    directory: &Path,
+    broker_count: u32,
+    hosts: &Hosts,
+    days: u32,
+) -> Result<Vec<String>, CliError> {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed("create", directory))?;
+    let mut created = Vec::new();
+    let issuer = authority(directory, &mut created)?;
+    for broker in 0..broker_count {
+        let name = format!("broker-{broker}");
+        let (certificate_path, key_path) =
+            (directory.join(format!("{name}.pem")), directory.join(format!("{name}.key")));
+        if certificate_path.exists() {
+            continue;
+        }
+        let of_clients = hosts.brokers.get(broker as usize).into_iter().chain(&hosts.names).cloned();
+        let mut parameters =
+            parameters(&name, of_clients.chain([format!("{name}.peers.tidemill")]).collect(), days)?;
+        parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        parameters.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        parameters.use_authority_key_identifier_extension = true;
+        let key = key_at(&key_path, &mut created)?;
+        let certificate = parameters.signed_by(&key, &issuer).map_err(cannot_sign)?;
+        write_new(&certificate_path, &certificate.pem(), PUBLIC, &mut created)?;
+    }
+    Ok(created)
 }
 
 /// Loads the CA of the directory, or creates one.
@@ -122,7 +165,8 @@ fn read_key(path: &Path) -> Result<KeyPair, CliError> {
     KeyPair::from_pem(&read_pem(path).map_err(CliError::other)?).map_err(failed("read", path))
 }
 
-fn write_new(path: &Path, text: &str, mode: u32, created: &mut Vec<String>) -> Result<(), CliError> {
+/// Creates a file durably, and adds its path to `created`.
+pub fn write_new(path: &Path, text: &str, mode: u32, created: &mut Vec<String>) -> Result<(), CliError> {
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)

@@ -1,7 +1,7 @@
 //! `tidemill cluster`: plans, shows and changes a cluster.
 
 mod bootstrap;
-mod certificates;
+pub mod certificates;
 mod change;
 mod failover;
 mod force;

@@ -34,11 +34,6 @@ fn split(address: &BrokerAddress) -> (String, u16) {
     (origin.to_owned(), port.parse().expect("a port is a number"))
 }
 
-fn with_port(address: &BrokerAddress, port: u16) -> BrokerAddress {
-    BrokerAddress::parse_grpc(&format!("{}:{port}", split(address).0))
-        .expect("the host is valid, and the port is not 0")
-}
-
 fn default_address() -> BrokerAddress {
     BrokerAddress::parse_grpc("127.0.0.1").expect("it is an address")
 }
@@ -74,7 +69,7 @@ impl Connection {
         ports.dedup();
         ports.truncate(PORT_COUNT_MAX);
         for port in &ports {
-            let candidate = with_port(http, *port);
+            let candidate = http.with_port(*port);
             let found = self.brokers_over_grpc(&candidate, PROBE_TIMEOUT).await;
             if found.is_ok_and(|found| is_same_cluster(&found, &brokers)) {
                 return Ok(candidate);
@@ -94,7 +89,7 @@ impl Connection {
             return Ok(known.clone());
         }
         let address = self.address.clone().unwrap_or_else(default_address);
-        let candidate = with_port(&address, HTTP_PORT);
+        let candidate = address.with_port(HTTP_PORT);
         if split(&address).1 == GRPC_PORT {
             return Ok(candidate);
         }

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::background::locked;
 use tidemill_grpc::{Authorization, InTopic};
-use tidemill_identity::oidc::{Endpoints, HttpClient, OAuthClient, OAuthError};
+use tidemill_identity::oidc::{Endpoints, HttpClient, OAuthClient};
 
 use super::stored;
 use super::token::{Secret, Token, now_s};
@@ -87,20 +87,32 @@ impl Session {
     }
 }
 
+fn check_encryption(broker: &BrokerAddress) -> Result<(), String> {
+    if !broker.is_clear_text_by_default() {
+        return Ok(());
+    }
+    Err(format!(
+        "the credentials would be sent to {broker} in clear text; start the address with https://, or with http:// to allow that"
+    ))
+}
+
 impl Login {
     /// The `Authorization` header for a broker, or `None` without credentials. May request a token from the provider.
     ///
     /// # Errors
     /// The user or the password is missing, or no token can be obtained.
     pub fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, String> {
-        match self.fixed()? {
+        match self.fixed(broker)? {
             Some(header) => Ok(Some(header)),
             None => Ok(self.renewable(broker)?.map(|token| token.header())),
         }
     }
 
     /// The header for a static token or a password.
-    fn fixed(&self) -> Result<Option<String>, String> {
+    fn fixed(&self, broker: &BrokerAddress) -> Result<Option<String>, String> {
+        if self.token.is_some() || self.password.is_some() {
+            check_encryption(broker)?;
+        }
         if let Some(Secret(token)) = &self.token {
             return Ok(Some(format!("Bearer {}", token.trim())));
         }
@@ -118,7 +130,12 @@ impl Login {
 
     /// The token of an application, or of the stored login.
     fn renewable(&self, broker: &BrokerAddress) -> Result<Option<Token>, String> {
-        let Some(Secret(secret)) = &self.client_secret else { return stored::token(self, broker) };
+        let Some(Secret(secret)) = &self.client_secret else {
+            return stored::token(self, broker)?
+                .map(|token| check_encryption(broker).map(|()| token))
+                .transpose();
+        };
+        check_encryption(broker)?;
         let mut session = self.session.lock();
         if !session.token.as_ref().is_some_and(Token::is_fresh) {
             match self.request_client_token(secret) {
@@ -133,18 +150,14 @@ impl Login {
     /// The client credentials grant.
     fn request_client_token(&self, secret: &str) -> Result<Token, String> {
         let client = self.discover(Some(secret.to_owned()))?;
-        let request =
-            client.oauth.exchange_client_credentials().add_scopes(self.token_scope.clone().map(Scope::new));
-        let request =
-            self.audience.iter().fold(request, |request, it| request.add_extra_param("audience", it));
-        match request.request(&client.http) {
-            Ok(response) => Ok(Token::new(&response.into())),
-            Err(error) => Err(format!(
-                "cannot get a token for the client '{}': {}",
-                self.client_id(),
-                OAuthError::from(error)
-            )),
-        }
+        let tokens = client.authenticated(|oauth| {
+            let request =
+                oauth.exchange_client_credentials().add_scopes(self.token_scope.clone().map(Scope::new));
+            let request =
+                self.audience.iter().fold(request, |request, it| request.add_extra_param("audience", it));
+            Ok(Token::new(&request.request(&client.http)?.into()))
+        });
+        tokens.map_err(|error| format!("cannot get a token for the client '{}': {error}", self.client_id()))
     }
 
     pub(super) fn client_id(&self) -> &str {
@@ -182,7 +195,7 @@ impl Login {
     /// The topic is not valid as metadata, or there is no token.
     pub fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, String> {
         let in_topic = InTopic::named(topic).map_err(|error| error.to_string())?;
-        if let Some(header) = self.fixed()? {
+        if let Some(header) = self.fixed(broker)? {
             return Ok(
                 in_topic.with_authorization(Authorization::new(&header).map_err(|error| error.to_string())?)
             );

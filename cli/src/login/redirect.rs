@@ -32,10 +32,7 @@ pub fn log_in(login: &Login, client: &OAuthClient) -> Result<Tokens, String> {
     output::note(&format!("open {url} in a browser on this machine"));
 
     let code = wait_for_code(&listener, state.secret())?;
-    client
-        .exchange_code(code, verifier, &redirect)
-        .map(|(tokens, _)| tokens)
-        .map_err(|error| error.to_string())
+    client.exchange_code(code, verifier, &redirect).map_err(|error| error.to_string())
 }
 
 /// Waits for the callback. Other requests to the port get a 404 response.

@@ -71,6 +71,7 @@ mod tests {
     fn tokens_are_refreshed_before_they_expire() {
         let token = |seconds| {
             Token::new(&Tokens {
+                id: None,
                 access: "abc".to_owned(),
                 refresh: None,
                 lifetime: Duration::from_secs(seconds),

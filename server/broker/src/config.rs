@@ -1,6 +1,7 @@
 //! Validates the [`Settings`] of a broker. A flag overrides an environment variable, which overrides the configuration file.
 
 mod cluster;
+mod exposure;
 mod file;
 mod global_listeners;
 mod history;
@@ -21,7 +22,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
-use tidemill_cluster::DAYS_MAX;
+use tidemill_cluster::{DAYS_MAX, Setting};
 use tidemill_core::address::Address;
 use tidemill_core::limits;
 use tidemill_gateway::{HandedSockets, PlacementSettings, RestAddress};
@@ -37,12 +38,11 @@ pub use nearest::nearest;
 pub use peer_tls::PeerTlsFiles;
 pub use placement::PlacementChoice;
 pub(crate) use report::given;
-pub(crate) use security::restrict_access;
-pub use security::{AuthChoice, ClientAuthChoice, SecurityConfig};
+pub use security::SecurityConfig;
 pub use settings::{Development, IoChoice, LogFormat, Settings};
+pub use tidemill_cluster::{AuthChoice, ClientAuthChoice, ClusterFlags, HistoryChoice};
 pub use tidemill_connectors::Kind as ConnectorKind;
 pub use tidemill_core::size::{ByteCount, KibCount, MibCount, Size};
-pub use tidemill_directory::HistoryChoice;
 pub use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
 pub use time_zone::TimeZone;
 
@@ -87,7 +87,7 @@ pub struct Config {
     pub backup: Option<StoreSettings>,
     /// The store that this broker follows until it is promoted.
     pub standby_of: Option<StoreSettings>,
-    /// The time zone of expressions and timers.
+    /// The time zone of the flag or the machine. The cluster may have stored another.
     pub time_zone: TimeZone,
     /// The absolute paths that exporters from the API may use.
     pub sink_directories: Vec<PathBuf>,
@@ -131,6 +131,9 @@ pub enum ConfigError {
     /// The settings of the connectors are invalid.
     #[error(transparent)]
     Connectors(#[from] tidemill_connectors::ConnectorError),
+    /// The settings cannot be used together, or with the data directory. The message names the remedy.
+    #[error("{0}")]
+    Invalid(String),
     /// The log cannot be set up with the given filter.
     #[error("{0}")]
     Log(String),
@@ -177,7 +180,8 @@ impl Settings {
     /// # Errors
     /// [`ConfigError`] naming the file or the setting.
     pub fn resolve(self) -> Result<Config, ConfigError> {
-        let settings = self.with_file()?.isolated_if_marked();
+        let mut settings = self.with_file()?.isolated_if_marked();
+        let security = SecurityConfig::resolve(&mut settings)?;
         settings.check_ranges()?;
         history::check(&settings)?;
         let grpc_addr = listen_address("grpc-addr", &settings.grpc_addr())?;
@@ -196,7 +200,7 @@ impl Settings {
         let memory_bytes = memory::resolve(settings.memory)?;
         let host = threads::Host::new(settings.cores.unwrap_or_else(core_count), memory_bytes);
         let gateway_threads = settings.gateway_threads.unwrap_or(host.gateway_threads());
-        Ok(Config {
+        let config = Config {
             data_dir: settings.data_dir(),
             grpc_addr,
             http_addr,
@@ -211,7 +215,7 @@ impl Settings {
             placement: placement::resolve(&settings)?,
             may_lose,
             cluster,
-            security: SecurityConfig::resolve(&settings)?,
+            security,
             memory_bytes,
             host,
             secrets: settings.secrets.open()?,
@@ -219,14 +223,16 @@ impl Settings {
             connectors,
             backup: settings.backup_store.clone().map(with_key),
             standby_of: settings.standby_of.clone().map(with_key),
-            time_zone: TimeZone::resolve(settings.time_zone.as_deref())?,
+            time_zone: TimeZone::resolve(settings.shared.time_zone.as_deref())?,
             sink_directories: sink_directories
                 .map(|path| std::path::absolute(path).unwrap_or(path.clone()))
                 .collect(),
             global_listeners: global_listeners::encode(&listeners).map_err(malformed)?,
             log: LogFilter::parse(settings.log.as_deref().unwrap_or_default())?,
             settings,
-        })
+        };
+        config.check_exposure(config.cluster.has_peers())?;
+        Ok(config)
     }
 
     /// Validates the settings that [`Config`] does not convert.
@@ -237,9 +243,14 @@ impl Settings {
             ("shards", self.shards, limits::SHARD_COUNT_MAX),
             ("document-bytes", Some(self.document_bytes().0 as usize), DOCUMENT_BYTES_MAX as usize),
             ("document-days", self.document_days.map(|days| days as usize), DAYS_MAX),
-            ("history-days", Some(self.history_days() as usize), DAYS_MAX),
         ] {
             value.map(|value| in_range(setting, value, max)).transpose()?;
+        }
+        for (name, text) in given(self) {
+            let valid = Setting::named(&name).and_then(|it| it.canonical(&text).err());
+            valid.map_or(Ok(()), |valid| {
+                Err(ConfigError::Invalid(format!("{name} is {text:.200}, but has to be {valid}")))
+            })?;
         }
         let (bytes, min) = (self.snapshot_log_bytes().0, limits::SNAPSHOT_LOG_BYTES_MIN as u64);
         if bytes < min {
@@ -254,11 +265,13 @@ impl Settings {
                 Err(out_of_range(setting, value.to_string(), format!("{range} without a --backup-store")))
             }
         };
-        self.backup_interval_seconds
+        self.shared
+            .backup_interval_seconds
             .map_or(Ok(()), |it| without_store("backup-interval-seconds", &it, "unset"))?;
-        self.backup_retention_seconds
+        self.shared
+            .backup_retention_seconds
             .map_or(Ok(()), |it| without_store("backup-retention-seconds", &it, "unset"))?;
-        if self.backup_log() { without_store("backup-log", &true, "false") } else { Ok(()) }
+        if self.shared.backup_log() { without_store("backup-log", &true, "false") } else { Ok(()) }
     }
 
     /// The second address of the HTTP endpoints, unless it would be the same as the first.

@@ -2,16 +2,15 @@
 //!
 //! A candidate joins any existing cluster that it hears of. Otherwise the initial brokers bootstrap one in two phases:
 //!
-//! 1. Each candidate announces a random token. When it sees enough of them, it stores their hash as its *proposal*.
+//! 1. Each candidate announces a random token. When it sees those of all initial brokers, it stores their hash as its *proposal*.
 //! 2. When all these candidates announce the same proposal, that becomes the cluster ID.
 //!
 //! A broker that has bootstrapped the cluster refuses the connections of the others, which tells them the ID. A disk
 //! counts as initial if and only if it has stored that ID as a proposal, so a replacement disk never does.
 //!
-//! A candidate never drops a broker from its proposal without hearing from it, because that broker may have bootstrapped the
-//! cluster already.
+//! A majority is not enough, because a missing broker may have the data of an existing cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::ids::{BrokerId, PartitionId};
@@ -20,7 +19,7 @@ use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 
 use crate::{ClusterView, Distribution, Lineage, Release, SettingValues, SettingsRecord, joined};
 
-/// How long a majority waits for the other initial brokers, any of which may have the data of an existing cluster.
+/// How long a broker that has just started waits to hear from the others before it reports or assumes their absence.
 pub const CANDIDATE_GRACE_NS: u64 = 10_000_000_000;
 /// How long a sole initial member listens for the brokers of a cluster that has grown from it.
 pub const CANDIDATE_LISTEN_NS: u64 = BACK_OFF_NS_MAX + 500_000_000;
@@ -31,7 +30,7 @@ const PROPOSAL_COUNT_MAX: usize = 16;
 
 const _: () = assert!(
     CANDIDATE_GRACE_NS > SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX,
-    "a running broker is heard before a cluster is bootstrapped without it"
+    "a running broker is heard in time"
 );
 
 /// The facts about its cluster that a broker needs before it has the catalog.
@@ -55,7 +54,7 @@ pub struct BootstrapRecord {
     /// The overrides of settings, which must apply before the catalog is known.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub overrides: SettingValues,
-    /// Present once the broker has received the cluster's settings of the history.
+    /// Present once the broker has received the cluster's settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<SettingsRecord>,
     /// Whether a named job limit has hosts. It is absent until the broker has received the metadata.
@@ -113,8 +112,6 @@ pub struct Claim {
 #[serde(default, rename_all = "kebab-case")]
 pub struct Candidate {
     token: u64,
-    /// The brokers of the last proposal.
-    brokers: Vec<BrokerId>,
     /// The oldest one first.
     proposals: Vec<u64>,
 }
@@ -172,40 +169,25 @@ pub struct Candidacy {
     default_id: u64,
     /// Why this broker must not bootstrap a cluster.
     refusal: Option<String>,
-    /// Whether a majority of the initial brokers is not enough.
-    needs_all: bool,
     /// The cluster ID of each broker that has refused a connection.
     refused_by: BTreeMap<BrokerId, u64>,
     first_heard_ns: Option<u64>,
 }
 
 impl Candidacy {
-    /// Starts without knowledge of any other broker. With a `refusal`, the broker can only join a cluster.
-    pub fn new(broker: BrokerId, initial: Distribution, default_id: u64, refusal: Option<String>) -> Self {
+    /// Starts without knowledge of any other broker. It can only join a cluster until its refusal is removed.
+    pub fn new(broker: BrokerId, initial: Distribution, default_id: u64) -> Self {
+        let refusal = Some("it has just started".to_owned());
+        Self { broker, initial, default_id, refusal, refused_by: BTreeMap::new(), first_heard_ns: None }
+    }
+
+    /// Sets why this broker must not bootstrap a cluster. Returns whether its announcement has changed.
+    pub fn set_refusal(&mut self, refusal: Option<String>) -> bool {
         assert!(
-            refusal.is_some() || broker.get() < initial.broker_count(),
+            refusal.is_some() || self.broker.get() < self.initial.broker_count(),
             "only initial brokers bootstrap a cluster"
         );
-        Self {
-            broker,
-            initial,
-            default_id,
-            refusal,
-            needs_all: false,
-            refused_by: BTreeMap::new(),
-            first_heard_ns: None,
-        }
-    }
-
-    /// Never bootstraps the cluster without all initial brokers, because a missing one may have the data of an existing one.
-    pub fn require_all(&mut self) {
-        self.needs_all = true;
-    }
-
-    /// Lets an initial broker bootstrap the cluster after all.
-    pub fn permit(&mut self) {
-        assert!(self.broker.get() < self.initial.broker_count(), "only initial brokers bootstrap a cluster");
-        self.refusal = None;
+        std::mem::replace(&mut self.refusal, refusal).is_some() != self.refusal.is_some()
     }
 
     /// The announcement for a stored state.
@@ -273,31 +255,20 @@ impl Candidacy {
         let mut initial_members: BTreeMap<BrokerId, Announcement> =
             initial_members.filter(|(broker, it)| broker.get() < count && it.token != 0).collect();
         initial_members.insert(self.broker, self.announcement(candidate));
-        let brokers: BTreeSet<BrokerId> = initial_members.keys().copied().collect();
-        let missing: Vec<BrokerId> =
-            BrokerId::below(count).filter(|broker| !brokers.contains(broker)).collect();
-        let is_silent = |broker: &BrokerId| *broker != self.broker && !peers.contains_key(broker);
-        let may_proceed = if missing.is_empty() {
-            count > 1 || elapsed_ns >= CANDIDATE_LISTEN_NS
-        } else {
-            !self.needs_all
-                && elapsed_ns >= CANDIDATE_GRACE_NS
-                && self.is_quorum(&brokers)
-                && !candidate.brokers.iter().any(is_silent)
-        };
-        if !may_proceed {
-            return Decision::Wait(match missing.is_empty() {
-                true => "it is listening for the brokers of an existing cluster".to_owned(),
-                false => format!("it is waiting for these initial brokers: {}", joined(&missing)),
-            });
+        let missing = Vec::from_iter(BrokerId::below(count).filter(|it| !initial_members.contains_key(it)));
+        if !missing.is_empty() {
+            return Decision::Wait(format!("it is waiting for these initial brokers: {}", joined(&missing)));
+        }
+        if count == 1 && elapsed_ns < CANDIDATE_LISTEN_NS {
+            return Decision::Wait("it is listening for the brokers of an existing cluster".to_owned());
         }
         let tokens: Vec<u8> = initial_members.values().flat_map(|it| it.token.to_le_bytes()).collect();
         let proposal = storable(twox_hash::XxHash3_64::oneshot(&tokens));
         if candidate.proposals.last() != Some(&proposal) {
             let earlier =
                 &candidate.proposals[candidate.proposals.len().saturating_sub(PROPOSAL_COUNT_MAX - 1)..];
-            let (brokers, proposals) = (Vec::from_iter(brokers), [earlier, &[proposal]].concat());
-            return Decision::Propose(Candidate { token: candidate.token, brokers, proposals });
+            let proposals = [earlier, &[proposal]].concat();
+            return Decision::Propose(Candidate { token: candidate.token, proposals });
         }
         match initial_members.iter().find(|(_, it)| it.proposal != proposal) {
             Some((broker, _)) => {
@@ -305,16 +276,6 @@ impl Candidacy {
             }
             None => Decision::Bootstrap(proposal),
         }
-    }
-
-    /// Whether these brokers are a majority, also of each initial partition. The others can only join as learners.
-    fn is_quorum(&self, brokers: &BTreeSet<BrokerId>) -> bool {
-        let has_majority = |partition: PartitionId| {
-            let present = self.initial.members(partition).filter(|member| brokers.contains(member));
-            2 * present.count() > self.initial.replication_factor() as usize
-        };
-        2 * brokers.len() > self.initial.broker_count() as usize
-            && PartitionId::up_to(self.initial.partition_count()).all(has_majority)
     }
 }
 

@@ -92,7 +92,10 @@ impl ClusterView {
         if let Some(name) = request.topic.as_ref().filter(|name| topics.iter().all(|it| it.name != **name)) {
             return Err(ChangeError::Invalid(format!("the topic '{name}' does not exist")));
         }
-        change_factors(&mut layout, &topics, request)?;
+        // A single broker had no choice of a factor.
+        let default_factor = (brokers.len() as u32).min(crate::REPLICATION_FACTOR_DEFAULT);
+        let is_first_growth = placement.brokers().len() == 1 && brokers.len() > 1;
+        change_factors(&mut layout, &topics, request, is_first_growth.then_some(default_factor))?;
         if brokers == placement.brokers() && layout == *placement.layout() {
             return Ok(None);
         }
@@ -274,8 +277,14 @@ impl ClusterView {
     }
 }
 
-fn change_factors(layout: &mut Layout, topics: &[Topic], request: &ChangeRequest) -> Result<(), ChangeError> {
+fn change_factors(
+    layout: &mut Layout,
+    topics: &[Topic],
+    request: &ChangeRequest,
+    default_min: Option<u32>,
+) -> Result<(), ChangeError> {
     let (factor, may_lower) = match (request.replication_factor, request.min_replication_factor) {
+        (None, None) if let Some(factor) = default_min => (factor, false),
         (None, None) => return Ok(()),
         (Some(factor), None) => (factor, true),
         (None, Some(factor)) => (factor, false),

@@ -6,6 +6,9 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 pub use tidemill_record::limits::BROKER_COUNT_MAX;
 
+/// The replication factor unless another is given, or the cluster has fewer brokers.
+pub const REPLICATION_FACTOR_DEFAULT: u32 = 3;
+
 /// The distribution of a cluster's partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Distribution {

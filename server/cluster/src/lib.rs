@@ -23,7 +23,6 @@ mod following;
 mod foreign_brokers;
 mod gossip;
 mod growth;
-mod history_settings;
 mod host_names;
 mod hub_metrics;
 mod layout;
@@ -53,12 +52,9 @@ pub use cancellation::{CancelRequest, GrowthCancellation};
 pub use capacity::{Capacity, Resources};
 pub use catalog::{Catalog, CatalogContents};
 pub use changes::{ChangeError, ChangeRequest};
-pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};
+pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError, REPLICATION_FACTOR_DEFAULT};
 pub use following::{LaggingReplica, ReplicaNotFollowing};
 pub use gossip::{GossipDriver, GossipSettings};
-pub use history_settings::{
-    DAYS_MAX, HISTORY_MODES, HistorySettings, INHERITS_KEY, SettingsRecord, pattern_list,
-};
 pub use host_names::HostNames;
 pub use hub_metrics::HubMetrics;
 pub use layout::{Layout, Tolerance};
@@ -74,7 +70,11 @@ pub use metadata::{
 pub use problems::{Problem, Problems};
 pub use release::Release;
 pub use removed_masks::LogEnds;
-pub use settings::{OnlineSetting, SINKS_ENTRY, SettingValues, SharedSettings};
+pub use settings::{
+    Access, AuthChoice, ClientAuthChoice, ClusterFlags, ClusterSettings, DAYS_MAX, HistoryChoice,
+    INHERITS_KEY, Knowledge, SINKS_ENTRY, Setting, SettingValues, SettingsRecord, SharedSettings,
+    TenantFallback,
+};
 
 pub use placement::{ClusterRow, ReplicaPlacement, joined};
 pub use topics::{DEFAULT_TOPIC, Policy, Topic, TopicDirectory};

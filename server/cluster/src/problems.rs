@@ -44,11 +44,13 @@ pub enum Problem {
     HistoryLoss,
     /// The engine's clock is pinned or shifted, although the broker does not allow that.
     ControlledClock,
+    /// The users file is invalid, or conflicts with the users of the cluster.
+    UsersFile,
 }
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
@@ -67,6 +69,7 @@ impl Problem {
         Self::LeftoverHistory,
         Self::HistoryLoss,
         Self::ControlledClock,
+        Self::UsersFile,
     ];
 
     /// The name in JSON and in metric labels.
@@ -90,6 +93,7 @@ impl Problem {
             Self::LeftoverHistory => "leftover-history",
             Self::HistoryLoss => "history-loss",
             Self::ControlledClock => "controlled-clock",
+            Self::UsersFile => "users-file",
         }
     }
 }

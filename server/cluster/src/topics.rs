@@ -15,7 +15,7 @@ use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{TopicStage, partition_of_key, slots};
 
-use crate::{Capacity, SharedSettings};
+use crate::{Capacity, Problems, SharedSettings};
 
 /// The topic for clients that name none.
 pub const DEFAULT_TOPIC: &str = "default";
@@ -192,6 +192,7 @@ pub struct TopicDirectory {
     partition_count_max: u32,
     capacity: Option<Capacity>,
     settings: Arc<SharedSettings>,
+    problems: Problems,
     is_complete: AtomicBool,
     may_have_host_limits: AtomicBool,
 }
@@ -212,6 +213,7 @@ impl TopicDirectory {
             partition_count_max: PARTITION_COUNT_MAX as u32,
             capacity: None,
             settings: Arc::default(),
+            problems: Problems::default(),
             is_complete: AtomicBool::new(true),
             may_have_host_limits: AtomicBool::new(true),
         }
@@ -243,6 +245,11 @@ impl TopicDirectory {
     /// The settings that must be the same on all brokers.
     pub fn settings(&self) -> &SharedSettings {
         &self.settings
+    }
+
+    /// The broker's problems, which its gateway can report too.
+    pub fn problems(&self) -> &Problems {
+        &self.problems
     }
 
     /// Whether the directory has caught up with the catalog since the start. Until then, a missing topic may exist.

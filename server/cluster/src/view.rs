@@ -47,7 +47,6 @@ pub struct ClusterView {
     /// `None` while the data directory has recorded none.
     lineage: Mutex<Option<Lineage>>,
     discovery: Discovery,
-    problems: Problems,
     reports: Reports,
     /// The local replicas whose logs are ahead of the clock, each with the time of its log.
     logs_ahead: Mutex<BTreeMap<PartitionId, i64>>,
@@ -132,7 +131,6 @@ impl ClusterView {
             candidate: Mutex::default(),
             lineage: Mutex::default(),
             discovery: Discovery::default(),
-            problems: Problems::default(),
             reports: Reports::default(),
             logs_ahead: Mutex::default(),
             controlled_clocks: Mutex::default(),
@@ -233,7 +231,7 @@ impl ClusterView {
 
     /// The conditions that need an operator.
     pub fn problems(&self) -> &Problems {
-        &self.problems
+        self.topic_directory.problems()
     }
 
     /// The knowledge from the reports of other brokers.

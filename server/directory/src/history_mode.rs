@@ -5,44 +5,12 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use clap::ValueEnum;
-use serde::{Deserialize, Serialize};
+use tidemill_cluster::HistoryChoice;
 use tidemill_core::io::{RealFiles, replace_file};
-use tidemill_history::Mode;
 
 use crate::HISTORY;
 
 const FILE: &str = "history.mode";
-
-/// How much the history retains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum HistoryChoice {
-    /// No history. Searches are refused.
-    Off,
-    /// Active instances, and only counts of finished ones.
-    Counts,
-    /// Active instances, unusual finished instances, and a sample of the rest. This mode never applies backpressure.
-    Sampled,
-    /// Every instance, until the retention limits remove it.
-    Full,
-}
-
-impl HistoryChoice {
-    /// The value of `--history`.
-    pub fn name(self) -> String {
-        self.to_possible_value().expect("no mode is hidden").get_name().to_owned()
-    }
-
-    /// `None` if the history is off.
-    pub fn mode(self) -> Option<Mode> {
-        match self {
-            Self::Off => None,
-            Self::Counts => Some(Mode::Counts),
-            Self::Sampled => Some(Mode::Sampled),
-            Self::Full => Some(Mode::Full),
-        }
-    }
-}
 
 /// The mode that the operator has chosen now or earlier. The result is stored.
 pub fn choose_mode(
@@ -72,6 +40,6 @@ pub fn choose_mode(
 
 /// Stores the mode durably.
 pub fn store_mode(data_dir: &Path, mode: HistoryChoice) -> io::Result<()> {
-    let text = format!("{}\n", mode.name());
+    let text = format!("{mode}\n");
     Ok(replace_file(&RealFiles, &data_dir.join(FILE), text.as_bytes())?)
 }

@@ -34,9 +34,9 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_partition::ReplicaError;
 use tidemill_shard::partition_path;
 
-use tidemill_cluster::Topic;
 use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
 use tidemill_cluster::reports::epochs::EpochRecord;
+use tidemill_cluster::{REPLICATION_FACTOR_DEFAULT, Topic};
 use tidemill_core::io::{RealFiles, disable_copy_on_write, replace_file};
 use tidemill_core::level::Level;
 
@@ -46,7 +46,7 @@ use tidemill_cluster::{
 };
 
 pub use durable_dirs::{create_dir_durably, create_partition_dirs};
-pub use history_mode::{HistoryChoice, choose_mode, store_mode};
+pub use history_mode::{choose_mode, store_mode};
 pub use inspect::{Inspection, inspect_journal};
 pub use stopped_broker::StoppedBroker;
 
@@ -174,6 +174,13 @@ pub struct DirectorySettings {
     pub promoted: bool,
 }
 
+impl DirectorySettings {
+    /// The replication factor of a new cluster.
+    pub fn factor(&self) -> u32 {
+        self.replication_factor.unwrap_or(self.cluster_size.unwrap_or(1).clamp(1, REPLICATION_FACTOR_DEFAULT))
+    }
+}
+
 /// The contents of `tidemill.toml`. Most of them are fixed at the first start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -245,7 +252,7 @@ impl Identity {
             partitions: wanted.partitions.unwrap_or(fallback),
             node_id: wanted.node_id.unwrap_or(BrokerId::FIRST),
             cluster_size,
-            replication_factor: wanted.replication_factor.unwrap_or(1),
+            replication_factor: wanted.factor(),
             cluster_name,
             joined: wanted.joins,
             restored: false,

@@ -28,8 +28,7 @@ use tidemill_core::ErrorContext;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_directory::{
-    DataDirectory, HistoryChoice, Identity, RESTORING, STANDBY, StoppedBroker, create_dir_durably,
-    has_identity, store_mode,
+    DataDirectory, Identity, RESTORING, STANDBY, StoppedBroker, create_dir_durably, has_identity, store_mode,
 };
 use tidemill_journal::checksum;
 use tidemill_record::value::{ClusterValue, TopicValue, Value};
@@ -320,7 +319,7 @@ impl Restore {
         let restores_documents = has_documents && with_data.contains(&PartitionId::FIRST);
         let documents =
             restores_documents.then(|| self.write_documents(store, &restore_point, progress)).transpose()?;
-        store_mode(path, HistoryChoice::Full).context(path.display())?;
+        store_mode(path, tidemill_cluster::HistoryChoice::Full).context(path.display())?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).context(marker.display())?;
         File::open(path).and_then(|directory| directory.sync_all()).context(path.display())?;

@@ -16,7 +16,7 @@ use tidemill_journal::{JournalHandle, LogHold};
 use super::BrokerShard;
 use crate::ShardError;
 use tidemill_cluster::peer_frames::PeerFrameKind;
-use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata, OnlineSetting};
+use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata};
 use tidemill_partition::{Partition, PartitionSettings, RollbackNotice};
 use tidemill_raft::{Leadership, Role, generation_of};
 
@@ -176,11 +176,7 @@ impl BrokerShard {
 
     /// Applies changed settings, closes deleted replicas, and executes the next order.
     pub(super) fn take_orders(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
-        // A replica gets a new engine with each snapshot that it installs.
-        let version = self.view.settings().version();
-        if version != 0 && self.partitions.iter().any(|it| it.engine().overrides_version() != version) {
-            self.apply_overrides();
-        }
+        self.apply_settings();
         if self.deletions.is_pending() {
             self.close_deleted(context);
         }
@@ -237,23 +233,19 @@ impl BrokerShard {
         Ok(())
     }
 
-    /// Passes the cluster's overrides of settings to the engines.
+    /// Passes changed settings to the engines. A replica also gets a new engine with each snapshot that it installs.
+    fn apply_settings(&mut self) {
+        let version = self.view.settings().engine_version();
+        if version != 0 && self.partitions.iter().any(|it| it.engine().config_version() != version) {
+            self.reconfigure(version);
+        }
+    }
+
     #[cold]
     #[inline(never)]
-    fn apply_overrides(&mut self) {
-        let settings = self.view.settings();
-        let version = settings.version();
-        let idempotency_seconds = settings.override_of(OnlineSetting::IdempotencySeconds);
-        let overrides = tidemill_engine::Overrides {
-            zone: settings.override_of(OnlineSetting::TimeZone),
-            has_unique_business_ids: settings.switch_override(OnlineSetting::UniqueBusinessIds),
-            idempotency_ms: idempotency_seconds
-                .and_then(|text| text.parse::<u32>().ok())
-                .map(|it| i64::from(it) * 1_000),
-        };
-        for partition in &mut self.partitions {
-            partition.engine_mut().set_overrides(version, &overrides);
-        }
+    fn reconfigure(&mut self, version: u64) {
+        let online = crate::reconciler::online_config(&self.view);
+        self.partitions.iter_mut().for_each(|partition| partition.engine_mut().reconfigure(version, online));
     }
 
     #[cold]
@@ -291,7 +283,7 @@ impl BrokerShard {
         }
         self.open_streams_of(&mut partition);
         self.partitions.push(partition);
-        self.apply_overrides();
+        self.apply_settings();
         // The new replica may not know its desired voters.
         self.moves.forget_targets();
         Ok(opened)

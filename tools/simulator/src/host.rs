@@ -161,7 +161,6 @@ impl Host {
             existing: view.map().partitions().filter(has_files).collect(),
             has_peers: self.site.has_peers,
             default_id: DEFAULT_CLUSTER_ID,
-            refusal: self.site.has_backups.then(|| "its backup store has backups".to_owned()),
         };
         let (reconciler, mut replicas) = Reconciler::start(view.clone(), bootstrap);
         if self.site.has_peers {

@@ -68,15 +68,15 @@ pub struct EngineConfig {
     pub repeats: bool,
 }
 
-/// The settings that an operator has changed while the cluster runs. They take precedence over the [`EngineConfig`].
-#[derive(Clone, Debug, Default)]
-pub struct Overrides {
-    /// The name of the time zone.
-    pub zone: Option<String>,
-    /// Whether business ids are unique.
-    pub has_unique_business_ids: Option<bool>,
-    /// How long an idempotency key is stored, ms.
-    pub idempotency_ms: Option<i64>,
+/// The part of an [`EngineConfig`] that can change while the engine runs.
+#[derive(Clone, Copy, Debug)]
+pub struct OnlineConfig {
+    /// See [`EngineConfig::zone`].
+    pub zone: Zone,
+    /// See [`EngineConfig::has_unique_business_ids`].
+    pub has_unique_business_ids: bool,
+    /// See [`EngineConfig::idempotency_ms`].
+    pub idempotency_ms: i64,
 }
 
 impl EngineConfig {

@@ -49,7 +49,7 @@ mod work_limits;
 mod workers;
 
 pub use command::{Command, Processed};
-pub use config::{EngineConfig, Overrides};
+pub use config::{EngineConfig, OnlineConfig};
 pub use definition::{CompiledModel, MissingModel, ModelSource};
 pub use deployment::ParsedDeployment;
 pub use effects::{Effect, Effects, SendFrame};

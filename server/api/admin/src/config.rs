@@ -8,7 +8,7 @@ use tidemill_cluster::MetadataError;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
-use crate::ClusterSettings;
+use crate::SettingsService;
 use crate::routes::{add_change, bind};
 
 /// The response to a change of the metadata store that has failed.
@@ -24,7 +24,7 @@ pub(super) fn refusal(error: MetadataError) -> HttpResponse {
 
 /// Declares the routes.
 #[rustfmt::skip]
-pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
+pub fn declare(routes: &mut Routes, settings: &Arc<SettingsService>) {
     routes.tag = "Settings";
     routes.add_blocking("GET /config", Full(SystemRead), bind(settings, |it, _| report(it)), "List the settings of all brokers");
     add_change(routes, "PUT /config/{name}", Update, bind(settings, set), "Override a setting on all brokers")
@@ -33,18 +33,18 @@ pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
     add_change(routes, "DELETE /config/{name}", Delete, unset, "Remove the override of a setting").query(&["dry_run", "confirm"]);
 }
 
-fn check_overrides(settings: &ClusterSettings) -> Result<(), HttpResponse> {
+fn check_overrides(settings: &SettingsService) -> Result<(), HttpResponse> {
     match settings.has_overrides() {
         true => Ok(()),
         false => Err(HttpResponse::error(503, "this broker has not received the cluster's settings yet")),
     }
 }
 
-fn report(settings: &ClusterSettings) -> HttpResult<SettingsReport> {
+fn report(settings: &SettingsService) -> HttpResult<SettingsReport> {
     check_overrides(settings).map(|()| settings.report())
 }
 
-fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult<SettingsReport> {
+fn set(settings: &Arc<SettingsService>, request: &AdminRequest) -> HttpResult<SettingsReport> {
     match &request.json::<SettingChange>()?.value {
         Value::Null => Err(HttpResponse::error(400, "the body has no value")),
         Value::String(text) => change(settings, request, Some(text)),
@@ -57,7 +57,7 @@ fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult<Se
 
 /// Sets or removes an override, and responds with the report.
 fn change(
-    settings: &ClusterSettings,
+    settings: &SettingsService,
     request: &AdminRequest,
     value: Option<&str>,
 ) -> HttpResult<SettingsReport> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_api::health::{Health, HealthProblem, LoadingPartition};
 use tidemill_cluster::topology::TopologySource;
-use tidemill_cluster::{ClusterView, OnlineSetting, Problem, ViewTopology};
+use tidemill_cluster::{ClusterView, Problem, ViewTopology};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_recovery::coordinator::Coordinator;
@@ -136,7 +136,7 @@ pub fn health(
             status: status.to_owned(),
             ready: health.is_ready,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            time_zone: topology.0.settings().get(OnlineSetting::TimeZone),
+            time_zone: Some(topology.0.settings().current().time_zone.to_string()),
             cluster_id: lineage.map(|it| format!("{:016x}", it.id)),
             cluster_ancestors: ancestors,
             problems,

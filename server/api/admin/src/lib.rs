@@ -32,4 +32,4 @@ pub use deletion_preview::DeletionPreview;
 pub use history_losses::HistoryLosses;
 pub use records::Records;
 pub use search::BrokerHistory;
-pub use settings::ClusterSettings;
+pub use settings::SettingsService;

@@ -1,5 +1,6 @@
 //! Reports the settings of all brokers, and changes the overrides in the metadata store.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,19 +9,15 @@ use serde_json::Value;
 use tidemill_api::operations::{BrokerSettings, SettingsReport};
 use tidemill_cluster::peer_rpc::{PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{
-    ClusterView, DAYS_MAX, HISTORY_MODES, MetadataError, MetadataWriter, OnlineSetting, SettingValues,
-    pattern_list,
+    ClusterSettings, ClusterView, HistoryChoice, MetadataError, MetadataWriter, Setting, SettingValues,
+    TenantFallback,
 };
 use tidemill_core::ids::BrokerId;
-use tidemill_feel::Zone;
-use tidemill_model::timer::units::{Days, Seconds};
 
 use crate::DeletionPreview;
 use crate::deletion_preview::{HistoryCounts, HistoryLoss};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The size limit of a list of masks.
-const PATTERN_BYTES_MAX: usize = 16 << 10;
 
 /// The settings of one broker, as it sends them to another.
 #[derive(Debug, Serialize, Deserialize)]
@@ -36,15 +33,17 @@ pub(crate) struct PeerSettings {
 
 /// A validated change of an override.
 pub(crate) struct Change {
-    setting: OnlineSetting,
+    setting: &'static Setting,
     /// `None` removes the override.
     value: Option<String>,
+    old: Arc<ClusterSettings>,
+    new: ClusterSettings,
 }
 
 impl Change {
     /// Whether it must be confirmed if it deletes data.
     pub(crate) fn needs_confirmation(&self) -> bool {
-        self.setting != OnlineSetting::BackupRetentionSeconds
+        self.setting.is_stored()
     }
 }
 
@@ -57,7 +56,7 @@ impl PeerRequest for SettingsRequest {
 }
 
 /// The settings of this broker and of its cluster.
-pub struct ClusterSettings {
+pub struct SettingsService {
     /// The settings that the operator has given this broker.
     given: SettingValues,
     /// Whether the broker has started with an empty data directory, and so without a copy of the overrides.
@@ -68,56 +67,7 @@ pub struct ClusterSettings {
     preview: DeletionPreview,
 }
 
-/// Validates the value of an override. Returns it as it is stored, and whether it needs a backup store.
-fn parse(setting: OnlineSetting, text: &str) -> Result<(String, bool), String> {
-    let (name, text) = (setting.name(), text.trim());
-    match setting {
-        OnlineSetting::BackupIntervalSeconds | OnlineSetting::BackupRetentionSeconds => {
-            let seconds: u32 = Seconds::parse(text)
-                .map_err(|_| format!("{name} must be a number of seconds, or a duration such as 7d"))?;
-            Ok((seconds.to_string(), seconds > 0))
-        }
-        OnlineSetting::BackupLog
-        | OnlineSetting::DefaultTenantFallback
-        | OnlineSetting::LogJobVariables
-        | OnlineSetting::UniqueBusinessIds => {
-            let is_on: bool =
-                text.to_lowercase().parse().map_err(|_| format!("{name} must be true or false"))?;
-            Ok((is_on.to_string(), is_on && setting == OnlineSetting::BackupLog))
-        }
-        OnlineSetting::History => match HISTORY_MODES.contains(&text) {
-            true => Ok((text.to_owned(), false)),
-            false => Err(format!("{name} must be one of: {}", HISTORY_MODES.join(", "))),
-        },
-        OnlineSetting::HistoryDays => match Days::parse::<usize>(text) {
-            Ok(days @ 1..=DAYS_MAX) => Ok((days.to_string(), false)),
-            _ => Err(format!("{name} must be a number of days between 1 and {DAYS_MAX}")),
-        },
-        OnlineSetting::HistoryLeaveOut | OnlineSetting::HistoryMask
-            if text.trim_start().starts_with(['[', '"']) =>
-        {
-            Err(format!("{name} takes names that are separated by commas, without brackets or quotes"))
-        }
-        OnlineSetting::HistoryLeaveOut | OnlineSetting::HistoryMask => {
-            match text.len() <= PATTERN_BYTES_MAX {
-                true => Ok((pattern_list(text), false)),
-                false => Err(format!("{name} can have at most {PATTERN_BYTES_MAX} bytes")),
-            }
-        }
-        OnlineSetting::IdempotencySeconds => match Seconds::parse::<std::num::NonZeroU32>(text) {
-            Ok(seconds) => Ok((seconds.to_string(), false)),
-            Err(_) => Err(format!("{name} must be a positive number of seconds")),
-        },
-        OnlineSetting::TimeZone => match Zone::from_setting(text) {
-            Some(_) => Ok((text.to_owned(), false)),
-            None => {
-                Err(format!("{name} must be a region such as Europe/Berlin, or an offset such as +01:00"))
-            }
-        },
-    }
-}
-
-impl ClusterSettings {
+impl SettingsService {
     /// Starts to serve the other brokers.
     ///
     /// # Errors
@@ -143,82 +93,71 @@ impl ClusterSettings {
 
     /// Validates a value for all brokers. Without one, their flags apply again.
     pub(crate) fn validate(&self, name: &str, value: Option<&str>) -> Result<Change, MetadataError> {
-        let setting = OnlineSetting::ALL.into_iter().find(|it| it.name() == name).ok_or_else(|| {
-            let names = OnlineSetting::ALL.map(OnlineSetting::name).join(", ");
+        let setting = Setting::named(name).filter(|it| it.is_online).ok_or_else(|| {
+            let names = BTreeSet::from_iter(Setting::ALL.iter().filter(|it| it.is_online).map(Setting::name));
+            let names = Vec::from_iter(names).join(", ");
             format!("'{name}' cannot be changed while the cluster runs; the settings that can are: {names}")
         })?;
-        let (value, needs_store) = value.map(|text| parse(setting, text)).transpose()?.unzip();
-        if needs_store == Some(true) && !self.given.contains_key("backup-store") {
+        let value = value.map(|text| setting.canonical(text)).transpose();
+        let value = value.map_err(|valid| format!("{name} must be {valid}"))?;
+        let settings = self.view.settings();
+        let (old, new) = (settings.current(), settings.preview(setting, value.as_deref()));
+        let is_on = !matches!(value.as_deref(), None | Some("0" | "false"));
+        if is_on && name.starts_with("backup-") && !self.given.contains_key("backup-store") {
             return Err(format!("{name} needs a backup store; start the brokers with --backup-store").into());
         }
-        Ok(Change { setting, value })
+        Ok(Change { setting, value, old, new })
     }
 
     /// Commits a change.
-    pub(crate) fn apply(&self, Change { setting, value }: &Change) -> Result<(), MetadataError> {
-        // An empty content would delete the entry.
-        let content = value.as_deref().map_or("", |value| if value.is_empty() { "," } else { value });
-        self.view.put_override(&self.metadata, *setting, content)
-    }
-
-    /// The effective values before and after a change.
-    fn values(&self, Change { setting, value }: &Change) -> [String; 2] {
-        let settings = self.view.settings();
-        [settings.get(*setting), settings.value_with(*setting, value.clone())].map(Option::unwrap_or_default)
+    pub(crate) fn apply(&self, Change { setting, value, .. }: &Change) -> Result<(), MetadataError> {
+        self.view.put_override(&self.metadata, setting, value.as_deref())
     }
 
     /// Describes the data that a change would delete now.
-    pub(crate) fn deletions(&self, change: &Change) -> Option<String> {
-        let (setting, [old, new]) = (change.setting, self.values(change));
-        let number = |text: &str| text.parse::<u32>().ok().filter(|number| *number > 0);
-        match setting {
-            OnlineSetting::BackupRetentionSeconds => {
-                // Nothing is deleted while the brokers disagree.
-                let (old, new) = (number(&old).filter(|_| self.view.is_agreed(setting)), number(&new)?);
-                old.is_none_or(|old| new < old).then(|| self.preview.describe_backups(new))?
-            }
-            OnlineSetting::History | OnlineSetting::HistoryDays => {
-                let loss = HistoryLoss { days: number(&new) };
-                if self.view.settings().history().is_off() || setting.safer(old, new.clone()) == new {
-                    return None;
-                }
-                let counts =
-                    Vec::from_iter(self.gather(Some(loss)).0.into_iter().map(|it| it.history_counts));
-                loss.describe(&Vec::from_iter(self.view.map().partitions()), &counts)
-            }
-            _ => None,
+    pub(crate) fn deletions(&self, Change { setting, old, new, .. }: &Change) -> Option<String> {
+        if setting.name() == "backup-retention-seconds" {
+            // Nothing is deleted while the brokers disagree.
+            let (old, new) = (old.backup_retention_seconds, new.backup_retention_seconds);
+            let was_applied = old > 0 && self.view.settings().is_retention_agreed();
+            return (new > 0 && (!was_applied || new < old)).then(|| self.preview.describe_backups(new))?;
         }
+        let days = Some(new.history_days).filter(|days| *days < old.history_days);
+        if old.history == HistoryChoice::Off || days.is_none() && new.history >= old.history {
+            return None;
+        }
+        let loss = HistoryLoss { days };
+        let counts = Vec::from_iter(self.gather(Some(loss)).0.into_iter().map(|it| it.history_counts));
+        loss.describe(&Vec::from_iter(self.view.map().partitions()), &counts)
     }
 
     /// Describes the side effects of a change, and the parts that do not take effect at once.
-    pub(crate) fn notes(&self, change: &Change) -> Vec<String> {
-        let [old, new] = self.values(change);
-        let removed = Vec::from_iter(
-            old.split(',').filter(|it| !it.is_empty() && new.split(',').all(|kept| kept != *it)),
-        );
-        let note = match change.setting {
-            OnlineSetting::DefaultTenantFallback if old != new && new == "false" => {
-                "callers without an assigned tenant lose the default tenant; assign <default> to those who need it".to_owned()
-            }
-            setting if setting.is_list() && !removed.is_empty() => {
-                format!("these patterns no longer apply: {}", removed.join(", "))
-            }
-            OnlineSetting::History if new != "off" && (old == "off" || self.preview.history.is_none()) => {
-                "brokers that were started without a history get one at their next restart".to_owned()
-            }
-            OnlineSetting::History if new != "off" && (old == "full") != (new == "full") => {
-                "the mode applies now, but its backpressure policy only after a restart of each broker"
-                    .to_owned()
-            }
-            setting if setting.is_list() && change.value.as_ref().is_some_and(|value| *value != new) => {
-                format!(
-                    "the patterns in the brokers' own settings still apply, so the effective value is {new}"
-                )
-            }
-            setting if setting.is_list() && old != new => {
-                "values that are already stored do not change".to_owned()
-            }
-            _ => return Vec::new(),
+    pub(crate) fn notes(&self, Change { setting, value, old, new }: &Change) -> Vec<String> {
+        let lists =
+            [(&old.history_mask, &new.history_mask), (&old.history_leave_out, &new.history_leave_out)];
+        let removed =
+            Vec::from_iter(lists.iter().flat_map(|(old, new)| old.0.difference(&new.0)).map(String::as_str));
+        let (name, is_full) = (setting.name(), |it: &ClusterSettings| it.history == HistoryChoice::Full);
+        let (effective, has_history) =
+            (&new.texts()[&name], name == "history" && new.history != HistoryChoice::Off);
+        let note = if old.default_tenant_fallback != new.default_tenant_fallback
+            && new.default_tenant_fallback != TenantFallback::True
+        {
+            "callers without an assigned tenant can lose the default tenant; assign <default> to those who need it".to_owned()
+        } else if !removed.is_empty() {
+            format!("these patterns no longer apply: {}", removed.join(", "))
+        } else if has_history && (old.history == HistoryChoice::Off || self.preview.history.is_none()) {
+            "brokers that were started without a history get one at their next restart".to_owned()
+        } else if has_history && is_full(old) != is_full(new) {
+            "the mode applies now, but its backpressure policy only after a restart of each broker".to_owned()
+        } else if value.as_ref().is_some_and(|value| value != effective) {
+            format!(
+                "the patterns in the brokers' own settings still apply, so the effective value is {effective}"
+            )
+        } else if old.masks != new.masks {
+            "values that are already stored do not change".to_owned()
+        } else {
+            return Vec::new();
         };
         vec![note]
     }
@@ -273,7 +212,7 @@ impl ClusterSettings {
                 })
                 .collect(),
             unreachable,
-            differences: view.differing_settings(),
+            differences: view.settings().current().differences.clone(),
             deletes: None,
             notes: Vec::new(),
         }

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::auth::Principal;
-use tidemill_cluster::{OnlineSetting, TopicDirectory};
+use tidemill_cluster::{Problem, TenantFallback, TopicDirectory};
 use tidemill_core::ids::PartitionId;
+use tidemill_identity::TenantScope;
 use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
 use tidemill_record::frame::encoded;
 use tidemill_record::query::response::IdentityRows;
@@ -101,8 +102,21 @@ fn parse<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, StoreError> {
 }
 
 impl<G: StoreGateway> Store for IdentityStore<G> {
-    fn has_tenant_fallback(&self) -> Option<bool> {
-        self.0.topics().settings().get(OnlineSetting::DefaultTenantFallback).map(|value| value == "true")
+    fn tenant_fallback(&self) -> Option<bool> {
+        let topics = self.0.topics();
+        match topics.settings().current().default_tenant_fallback {
+            TenantFallback::True => Some(true),
+            TenantFallback::Auto
+                if topics.topics().iter().all(|it| TenantScope::default().contains(&it.tenant)) =>
+            {
+                None
+            }
+            TenantFallback::Auto | TenantFallback::False => Some(false),
+        }
+    }
+
+    fn report_users_file(&self, problem: Option<String>) {
+        self.0.topics().problems().set(Problem::UsersFile, problem);
     }
 
     fn read(&self, from: i64) -> StoreFuture<'_, Page> {

@@ -32,12 +32,6 @@ pub fn has_job_policies() -> bool {
     thread_local::with(|requests| requests.settings().has_job_policies())
 }
 
-/// The cluster's override of `--time-zone`.
-pub fn time_zone_override() -> Option<String> {
-    let setting = tidemill_cluster::OnlineSetting::TimeZone;
-    thread_local::with(|requests| requests.settings().override_of(setting))
-}
-
 /// The topics of the caller's tenants.
 pub fn visible(principal: &Principal) -> Vec<Topic> {
     all().into_iter().filter(|topic| principal.may_act_for(&topic.tenant)).collect()

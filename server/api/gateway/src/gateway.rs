@@ -24,7 +24,6 @@ use tidemill_dispatch::{
     GatewayMetrics, JobAvailability, OpenStreams, PROBE_MS_DEFAULT, PlacementSettings, RequestsConfig,
     ShardLink,
 };
-use tidemill_feel::Zone;
 use tidemill_identity::{EndpointTls, Identity};
 use tidemill_rest::{Backends, RestConfig, Routers, Routes, helper_thread_count, routers};
 use tokio::sync::watch;
@@ -100,8 +99,6 @@ pub struct GatewayConfig {
     pub has_mcp: bool,
     /// The secrets that are put into activated jobs.
     pub secrets: tidemill_secrets::Secrets,
-    /// The time zone of expressions.
-    pub zone: Zone,
     /// The broker's memory budget.
     pub memory_bytes: u64,
     /// The number of searches that the host can run at once.
@@ -141,7 +138,6 @@ impl GatewayConfig {
             allows_purge: false,
             has_mcp: false,
             secrets: Default::default(),
-            zone: Zone::UTC,
             memory_bytes: u64::MAX,
             search_threads: 1,
             security: Security::default(),
@@ -296,7 +292,6 @@ fn rest_config(
         has_mcp: config.has_mcp,
         topics: config.topics.clone(),
         secrets: config.secrets.clone(),
-        zone: config.zone,
         clock: config.clock.clone(),
         memory_bytes: config.memory_bytes,
         search_threads: config.search_threads,

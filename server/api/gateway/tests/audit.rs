@@ -32,7 +32,7 @@ async fn changes_are_audited_for_all_callers_and_transports() {
     let all =
         [("ann", "operator", "<default>"), ("eye", "reader", "<default>"), ("tess", "operator", "acme")];
     let users = Users::new("audit", &all);
-    let settings = IdentitySettings::Basic { users: users.0.clone() };
+    let settings = IdentitySettings::Basic { users: Some(users.0.clone()) };
     let identity = Identity::start(settings, Clock::system()).expect("settings that fit");
     let kept = Arc::new(MemoryLog::default());
     identity.set_audit_writer(kept.clone());
@@ -103,7 +103,7 @@ async fn changes_are_audited_for_all_callers_and_transports() {
 #[tokio::test]
 async fn a_change_is_audited_if_its_client_does_not_wait_for_the_response() {
     let users = Users::new("audit-cancelled", &[("ann", "operator", "<default>")]);
-    let settings = IdentitySettings::Basic { users: users.0.clone() };
+    let settings = IdentitySettings::Basic { users: Some(users.0.clone()) };
     let identity = Identity::start(settings, Clock::system()).expect("valid settings");
     let log = Arc::new(MemoryLog::default());
     identity.set_audit_writer(log.clone());

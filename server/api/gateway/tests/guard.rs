@@ -183,7 +183,7 @@ async fn refused(world: &World, valid: &str, case: &str, login: Option<&str>) {
 #[tokio::test]
 async fn invalid_passwords_are_refused() {
     let users = Users::new("passwords", &[("ann", "admin", "*"), ("eye", "reader", "<default>")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let valid = basic("eye", "secret").unwrap();
     refused(&world, &valid, "no login", None).await;
     refused(&world, &valid, "a wrong password", basic("ann", "guess").as_deref()).await;
@@ -204,7 +204,7 @@ async fn invalid_passwords_are_refused() {
 #[tokio::test]
 async fn readers_cannot_make_changes() {
     let users = Users::new("reader", &[("eye", "reader", "*"), ("boss", "admin", "<default>")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let reader = basic("eye", "secret");
     for rule in operations().into_iter().filter(|rule| !rule.path.contains(".Health/")) {
         let code = call(&world, &rule.path, reader.as_deref())
@@ -257,7 +257,7 @@ async fn foreign_tokens_are_refused() {
 #[tokio::test]
 async fn tenants_are_isolated() {
     let users = Users::new("tenants", &[("ann", "operator", "<default>"), ("tess", "operator", "acme")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let client = world.client().await;
     let with = |name: &str, topic: Option<&str>| {
         let login: MetadataValue<_> = basic(name, "secret").unwrap().parse().unwrap();

@@ -18,7 +18,7 @@ async fn ask(world: &World, login: &str, request: &str, body: Json) -> (u16, Jso
 fn begin(name: &str) -> (World, Users, String) {
     let users = Users::new(name, &[("boss", "admin", "*")]);
     (
-        start(IdentitySettings::Basic { users: users.0.clone() }),
+        start(IdentitySettings::Basic { users: Some(users.0.clone()) }),
         users,
         basic("boss", "secret").expect("a login"),
     )
@@ -93,7 +93,7 @@ async fn tenant_assignments_are_additive() {
     let mut file = AccessFile::open(&users.0).unwrap();
     file.add("ann", &Default::default()).unwrap();
     file.save().unwrap();
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let boss = basic("boss", "secret").expect("a login");
     let boss = async |request: &str, body: Json| ask(&world, &boss, request, body).await;
     // Only a user who has a role keeps the default tenant.

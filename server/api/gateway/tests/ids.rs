@@ -28,7 +28,7 @@ const OF_OTHERS: i64 = (1 << 51) + 2;
 
 fn begin(name: &str) -> (World, Users) {
     let users = Users::with_roles(name, ROLES, &[("ann", "orders", "<default>")]);
-    (start(IdentitySettings::Basic { users: users.0.clone() }), users)
+    (start(IdentitySettings::Basic { users: Some(users.0.clone()) }), users)
 }
 
 #[tokio::test]
@@ -111,7 +111,7 @@ async fn the_users_file_is_listed_in_camundas_format() {
     let login = basic("ann", "secret");
     assert_eq!(get(&world, "GET", "/v2/users/ann", login.as_deref()).await.0, 403, "not to everybody");
     let users = Users::new("listed", &[("boss", "admin", "*"), ("tess", "reader", "acme")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let login = basic("boss", "secret");
     let ask = async |method: &str, path: &str, body: &str| {
         let (status, text) = send(&world, method, &format!("/v2/{path}"), login.as_deref(), body).await;

@@ -134,7 +134,7 @@ async fn only_authorized_commands_reach_a_partition() {
         ("bot", "worker", "<default>"),
     ];
     let users = Users::new("matrix", &users);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let login = |name: &str| basic(name, "secret").unwrap();
     let key = compose_key(1, 7);
 
@@ -192,7 +192,7 @@ async fn only_commands_for_allowed_processes_reach_a_partition() {
     let roles = limited_role("orders", "order*") + &limited_role("bills", "bill*");
     let users = [("ann", "orders", "<default>"), ("bob", "bills", "<default>")];
     let users = Users::with_roles("limited", &roles, &users);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let login = |name: &str| basic(name, "secret").unwrap();
     // The partition maps this key to the process `order-new`.
     let key = compose_key(1, 1);

@@ -81,7 +81,7 @@ pub async fn session(browser: &Browser) -> Value {
 #[tokio::test]
 async fn a_cookie_is_as_good_as_its_login() {
     let users = Users::new("cookies", &[("eye", "reader", "<default>"), ("ann", "admin", "*")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let mut browser = Browser::new(&world);
     assert_eq!(
         session(&browser).await,
@@ -116,7 +116,7 @@ async fn a_cookie_is_as_good_as_its_login() {
 #[tokio::test]
 async fn a_session_ends_with_the_password_that_began_it() {
     let users = Users::new("sessions", &[("ann", "admin", "*")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let mut browser = Browser::new(&world);
     assert_eq!(browser.log_in("ann", "secret").await, 204);
     let mut file = AccessFile::open(&users.0).unwrap();

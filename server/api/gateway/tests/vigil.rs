@@ -86,7 +86,7 @@ async fn all_end(world: &World, login: &str, change: impl AsyncFnOnce()) -> (Vec
 #[tokio::test]
 async fn long_lived_requests_end_when_the_user_is_removed() {
     let users = Users::new("removed", &[("ann", "worker", "<default>"), ("bob", "worker", "<default>")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let login = basic("ann", "secret").unwrap();
     let ended = all_end(&world, &login, async || {
         let mut file = AccessFile::open(&users.0).unwrap();
@@ -99,7 +99,7 @@ async fn long_lived_requests_end_when_the_user_is_removed() {
 #[tokio::test]
 async fn long_lived_requests_end_when_the_permission_is_revoked() {
     let users = Users::new("demoted", &[("ann", "worker", "<default>")]);
-    let world = start(IdentitySettings::Basic { users: users.0.clone() });
+    let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let login = basic("ann", "secret").unwrap();
     let ended = all_end(&world, &login, async || {
         let change = UserChange { roles: Some(vec!["reader".into()]), ..UserChange::default() };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemill_core::limits::SMALL_REQUEST_BYTES;
-use tidemill_dispatch::{ApiError, CallOptions};
+use tidemill_dispatch::{ApiError, CallOptions, auth};
 use tidemill_http2::Head;
 use tonic::Status;
 
@@ -19,6 +19,7 @@ pub(crate) struct CallHeaders {
     pub(crate) options: Result<CallOptions, ApiError>,
     /// `None` for an unknown path.
     pub(crate) rpc: Option<&'static Rpc>,
+    pub(crate) is_proxied: bool,
     has_fast_path: bool,
 }
 
@@ -28,7 +29,8 @@ impl CallHeaders {
         let (not_grpc, rpc) = (NotGrpc::of(&head), RPCS.get(head.uri.path()));
         let has_fast_path = is_plain && not_grpc.is_none() && rpc.is_some_and(|rpc| rpc.fast.is_some());
         let timeout = if not_grpc.is_none() { request_headers::timeout(&head.headers) } else { Ok(None) };
-        Self { options: CallOptions::parse(&head.headers), not_grpc, timeout, rpc, has_fast_path, head }
+        let (options, is_proxied) = (CallOptions::parse(&head.headers), auth::is_proxied(&head.headers));
+        Self { options, not_grpc, timeout, rpc, is_proxied, has_fast_path, head }
     }
 
     /// Whether a request body takes the fast path: it is one small, complete and uncompressed message.

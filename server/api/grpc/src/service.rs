@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use http::{HeaderValue, Request, Response};
 use tidemill_cluster::topology::TopologySource;
-use tidemill_dispatch::auth::{AuthRecheck, Client, Guard, Principal};
+use tidemill_dispatch::auth::{self, AuthRecheck, Client, Guard, Principal};
 use tidemill_dispatch::error::exhausted;
 use tidemill_dispatch::{ApiError, ErrorCode, OpenStreams, RequestContext};
 use tidemill_dispatch::{REASON_HEADER, Reason};
@@ -76,7 +76,9 @@ impl ClientServices {
     pub(crate) fn fast(&self, headers: &Rc<CallHeaders>, body: &[u8]) -> Option<LocalFuture<FastResult>> {
         let rpc = headers.rpc.filter(|_| headers.is_fast(body))?;
         let (handler, message) = (rpc.fast.as_ref()?, &body[GRPC_PREFIX_BYTES..]);
-        if self.services.guard.is_none() {
+        if self.services.guard.is_none()
+            && auth::try_access(rpc.operation.requirement, || headers.is_proxied) == Some(Ok(()))
+        {
             return Some(
                 self.call(headers, Principal::unrestricted())
                     .map_or_else(failed, |call| handler(message, call)),
@@ -143,6 +145,7 @@ impl ClientServices {
         handler: impl FnOnce(Call) -> LocalFuture<T>,
         failure: impl FnOnce(&T) -> Option<tonic::Code>,
     ) -> Result<(T, Option<AuthRecheck>), Status> {
+        auth::access(rpc.operation.requirement, headers.is_proxied).await.map_err(status)?;
         let Some(guard) = &self.services.guard else {
             return Ok((handler(self.call(headers, Principal::unrestricted())?).await, None));
         };

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidemill_cluster::topology::TopologySource;
-use tidemill_cluster::{HistorySettings, TopicDirectory};
+use tidemill_cluster::{ClusterSettings, HistoryChoice, TopicDirectory};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::auth::Operation;
 use tidemill_dispatch::auth::TrustedProxies;
 use tidemill_dispatch::{ApiError, ErrorCode, OpenStreams};
 use tidemill_documents::{DocumentError, Documents};
-use tidemill_feel::Zone;
 use tidemill_identity::Identity;
 use tidemill_identity::limits::PROVIDER_CALL_COUNT_MAX;
 use tidemill_record::masks::Masks;
@@ -78,8 +77,6 @@ pub struct RestConfig {
     pub topics: Arc<TopicDirectory>,
     /// The secret store.
     pub secrets: tidemill_secrets::Secrets,
-    /// The time zone of expressions.
-    pub zone: Zone,
     /// The broker's clock.
     pub clock: Clock,
     /// The broker's memory budget.
@@ -109,20 +106,23 @@ impl RestState {
     }
 
     /// Like [`Self::masks`], for routes that read the log and therefore also need the removed masks.
-    pub(crate) async fn history_settings(&self) -> Result<Arc<HistorySettings>, ApiError> {
-        for _ in 0..HistorySettings::POLL_COUNT_MAX {
-            let settings = self.config.topics.settings().history();
+    pub(crate) async fn history_settings(&self) -> Result<Arc<ClusterSettings>, ApiError> {
+        for _ in 0..ClusterSettings::POLL_COUNT_MAX {
+            let settings = self.config.topics.settings().current();
             if !settings.is_pending {
                 return Ok(settings);
             }
-            tokio::time::sleep(HistorySettings::POLL_INTERVAL).await;
+            tokio::time::sleep(ClusterSettings::POLL_INTERVAL).await;
         }
-        Err(ApiError::new(ErrorCode::Unavailable, HistorySettings::PENDING))
+        Err(ApiError::new(ErrorCode::Unavailable, ClusterSettings::PENDING))
     }
 
     /// The history, unless it is off.
     pub(crate) fn history(&self) -> Option<Arc<dyn Searcher>> {
-        self.backends.history.clone().filter(|_| !self.config.topics.settings().history().is_off())
+        self.backends
+            .history
+            .clone()
+            .filter(|_| self.config.topics.settings().current().history != HistoryChoice::Off)
     }
 }
 

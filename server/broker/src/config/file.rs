@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use clap::{Args, Command};
+use clap::{Arg, Args, Command};
 use tidemill_model::encoding;
 
 use super::{ConfigError, Settings, nearest};
@@ -50,7 +50,7 @@ impl Settings {
             .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
         let malformed = |message: String| ConfigError::Malformed { path: path.to_path_buf(), message };
         let text = encoding::decode(&bytes).map_err(|error| malformed(error.to_string()))?;
-        toml::from_str(&text).map_err(|error| {
+        let settings: Self = toml::from_str(&text).map_err(|error| {
             let span = error.span().filter(|span| span.start > 0);
             let span = span.or_else(|| invalid_key(&text, error.message())).unwrap_or_default();
             let line = 1 + text[..span.start].matches('\n').count();
@@ -60,6 +60,31 @@ impl Settings {
                 None => with_nearest_value(message),
             };
             malformed(format!("line {line}: {message}"))
-        })
+        })?;
+        match &settings.base_dir {
+            Some(base) => settings.relative_to(&path.with_file_name("").join(base)).map_err(malformed),
+            None => Ok(settings),
+        }
+    }
+
+    /// Makes the relative paths of all flags that take a file or a directory start at `base`.
+    fn relative_to(&self, base: &Path) -> Result<Self, String> {
+        let base = std::path::absolute(base).map_err(|error| error.to_string())?;
+        let mut table = toml::Table::try_from(self).map_err(|error| error.to_string())?;
+        let flags = Self::augment_args(Command::new("start"));
+        let is_path =
+            |flag: &&Arg| flag.get_value_names().is_some_and(|it| it[0] == "FILE" || it[0] == "DIR");
+        for name in flags.get_arguments().filter(is_path).filter_map(Arg::get_long) {
+            let paths = match table.get_mut(name) {
+                Some(toml::Value::Array(items)) => &mut items[..],
+                value => value.map(std::slice::from_mut).unwrap_or_default(),
+            };
+            for value in paths {
+                let path = value.as_str().filter(|it| !it.is_empty()).map(|it| base.join(it));
+                path.into_iter().for_each(|it| *value = it.display().to_string().into());
+            }
+        }
+        table.remove("base-dir");
+        table.try_into().map_err(|error: toml::de::Error| error.to_string())
     }
 }

@@ -32,7 +32,10 @@ impl PeerTlsFiles {
         let key = settings.peer_tls_key.clone();
         let authority = settings.peer_tls_ca.clone();
         match (certificate, key, authority) {
-            (None, None, None) => Ok(None),
+            (None, None, None) if settings.peer_tls != Some(true) => Ok(None),
+            (Some(_), ..) if settings.peer_tls == Some(false) => {
+                Err(out_of_range("peer-tls", false, "left out with --peer-tls-cert"))
+            }
             (Some(certificate), Some(key), Some(authority)) => Ok(Some(Self { certificate, key, authority })),
             (certificate, key, _) => {
                 let setting = match (certificate, key) {

@@ -40,6 +40,5 @@ pub(super) fn resolve(settings: &Settings) -> Result<PlacementSettings, ConfigEr
             format!("a name of 1 to {NAME_BYTES_MAX} bytes"),
         ));
     }
-    let has_unique_business_ids = settings.unique_business_ids();
-    Ok(PlacementSettings { policy, variable, has_unique_business_ids })
+    Ok(PlacementSettings { policy, variable })
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use tidemill_cluster::{INHERITS_KEY, OnlineSetting, pattern_list};
+use tidemill_cluster::{INHERITS_KEY, Setting};
 use tidemill_core::settings::{Declaration, Scope};
 
 use super::{Config, HistoryChoice, Settings};
@@ -38,41 +38,41 @@ fn without_credentials(text: &str) -> String {
 impl Config {
     /// The values that this broker registers for its settings with the scope `cluster`. `mode` is that of the data directory.
     pub(crate) fn shared(&self, mode: HistoryChoice) -> BTreeMap<String, String> {
-        let (settings, given) = (&self.settings, given(&self.settings));
-        let patterns =
-            |list: &Option<Vec<String>>| pattern_list(&list.as_deref().unwrap_or_default().join(","));
+        let given = given(&self.settings);
         let value = |Declaration { name, default, .. }| {
             let text = given.get(&name).map(String::as_str);
             let value = match name.as_str() {
                 // Brokers that differ in these do not connect to each other.
                 "cluster-name" | "cluster-size" | "partitions" | "replication-factor" => return None,
+                "default-tenant-fallback" => text?.to_owned(),
                 // A shared directory may be mounted at different paths.
                 "backup-store" | "document-store" => text.map_or("not set", |_| "set").to_owned(),
                 "backup-interval-seconds" | "backup-retention-seconds" => text.unwrap_or("0").to_owned(),
                 "global-task-listeners" => {
                     format!("checksum {:016x}", twox_hash::XxHash3_64::oneshot(&self.global_listeners))
                 }
-                "history" => mode.name(),
-                "history-leave-out" => patterns(&settings.history_leave_out),
-                "history-mask" => patterns(&settings.history_mask),
+                "auth" => self.security.method().name().to_owned(),
+                "history" => mode.to_string(),
                 "time-zone" => self.time_zone.zone.to_string(),
+                "tls-client-auth" => self.security.client_auth().to_string(),
                 _ => text.unwrap_or(default).to_owned(),
             };
-            Some((name, value))
+            let canonical = Setting::named(&name).and_then(|it| it.canonical(&value).ok());
+            Some((name, canonical.unwrap_or(value)))
         };
-        let inherits = OnlineSetting::INHERITED
-            .map(OnlineSetting::name)
-            .into_iter()
-            .filter(|it| !given.contains_key(*it));
-        let inherits = (INHERITS_KEY.to_owned(), Vec::from_iter(inherits).join(","));
+        let stored = Setting::ALL.iter().filter(|it| it.is_stored()).map(Setting::name);
+        let inherits = Vec::from_iter(stored.filter(|it| !given.contains_key(it))).join(",");
         let declarations = Settings::declarations().into_iter().filter(|it| it.scope == Scope::Cluster);
-        declarations.filter_map(value).chain([inherits, self.host.resources().entry()]).collect()
+        declarations
+            .filter_map(value)
+            .chain([(INHERITS_KEY.to_owned(), inherits), self.host.resources().entry()])
+            .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tidemill_cluster::{HistorySettings, SharedSettings};
+    use tidemill_cluster::{ClusterSettings, SharedSettings};
 
     use super::*;
 
@@ -82,7 +82,7 @@ mod tests {
 
     /// A different spelling would be reported as a difference during a rolling upgrade.
     #[test]
-    fn the_values_that_release_0_4_compares_keep_their_spelling() {
+    fn the_values_that_release_0_5_compares_keep_their_spelling() {
         let values = shared("time-zone = '+01:00'");
         let expected = [
             ("auth", "none"),
@@ -101,14 +101,16 @@ mod tests {
     }
 
     #[test]
-    fn online_settings_have_the_scope_cluster_and_the_same_defaults() {
-        let values = shared("");
-        assert!(OnlineSetting::ALL.iter().all(|it| values.contains_key(it.name())), "{values:?}");
+    fn the_flags_have_the_defaults_of_the_cluster() {
         let settings = SharedSettings::default();
-        settings.set_own(values);
-        assert_eq!(*settings.history(), HistorySettings::default());
+        settings.set_own(shared("time-zone = 'UTC'"));
+        assert_eq!(*settings.current(), ClusterSettings::default());
         let values = shared("history-mask = ['b, a', 'a']\nhistory-days = 30");
-        assert_eq!((&*values["history-mask"], &*values[INHERITS_KEY]), ("a,b", "history,history-leave-out"));
+        assert_eq!(values["history-mask"], "a,b");
+        assert_eq!(
+            values[INHERITS_KEY],
+            "auth,tls-client-auth,default-tenant-fallback,history,history-leave-out,time-zone"
+        );
     }
 
     #[test]

@@ -1,12 +1,9 @@
 //! The settings of authentication and TLS for clients.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use clap::ValueEnum;
-use serde::{Deserialize, Serialize};
-use tidemill_cluster::TopicDirectory;
+use tidemill_cluster::{AuthChoice, ClientAuthChoice, TopicDirectory, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::IdentityStore;
@@ -15,36 +12,14 @@ use tidemill_gateway::Security;
 use tidemill_identity::access::Directory;
 use tidemill_identity::limits::PASSWORD_BYTES_MAX;
 use tidemill_identity::oidc::{ConsoleClient, OidcSettings};
-use tidemill_identity::replication::{LOCAL_COPY_FILE, Replication};
+use tidemill_identity::replication::{LOCAL_COPY_FILE, Replication, stored_directory};
 use tidemill_identity::{
     ClientCertificates, EndpointTls, EndpointTlsFiles, Identity, IdentityError, IdentitySettings,
-    LoginMethod, PasswordPolicy,
+    LoginMethod, PasswordPolicy, TenantScope,
 };
 use tidemill_net::tls::TlsError;
 
 use super::{ConfigError, Settings, out_of_range};
-
-/// How clients log in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum AuthChoice {
-    /// No authentication. Every client has full access.
-    None,
-    /// User names and passwords from --users-file.
-    Basic,
-    /// Access tokens from the OpenID Connect provider at --oidc-issuer.
-    Oidc,
-}
-
-/// Whether clients must present a certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ClientAuthChoice {
-    /// Clients without a certificate can use another authentication method.
-    Optional,
-    /// Clients without a certificate are refused.
-    Required,
-}
 
 /// Authentication and TLS for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,8 +32,6 @@ pub struct SecurityConfig {
     pub trusted_proxies: TrustedProxies,
     /// The requirements for new passwords.
     pub password_policy: PasswordPolicy,
-    /// This broker's own value of `default-tenant-fallback`.
-    pub has_tenant_fallback: bool,
 }
 
 fn missing(setting: &'static str, range: &str) -> ConfigError {
@@ -70,16 +43,33 @@ fn unexpected(setting: &'static str, range: &str) -> ConfigError {
 }
 
 impl SecurityConfig {
-    pub(super) fn resolve(settings: &Settings) -> Result<Self, ConfigError> {
-        let auth = settings.auth();
-        let users = settings.users_file.clone();
-        let provider = provider(settings)?;
-        let logins = match (auth, users, provider) {
-            (AuthChoice::Basic, Some(users), None) => Some(IdentitySettings::Basic { users }),
-            (AuthChoice::Basic, None, _) => {
+    /// What is not given is taken from the data directory. Defaults that depend on other settings are added to `settings`.
+    pub(super) fn resolve(settings: &mut Settings) -> Result<Self, ConfigError> {
+        let record =
+            tidemill_directory::stored_identity(&settings.data_dir()).and_then(|it| it.bootstrap?.settings);
+        let stored = record.unwrap_or_default().settings();
+        let auth = settings.shared.auth.unwrap_or(stored.auth);
+        if settings.tls_client_ca.is_some() && auth == AuthChoice::None {
+            settings.shared.tls_client_auth.get_or_insert(ClientAuthChoice::Required);
+        }
+        // Development mode serves proxies, such as those of remote editors.
+        if settings.development.is_some() && auth == AuthChoice::None {
+            settings.shared.auth = Some(auth);
+        }
+        let client_auth = settings.shared.tls_client_auth.unwrap_or(stored.tls_client_auth);
+        let settings = &*settings;
+        let logins = match (auth, settings.users_file.clone(), provider(settings)?) {
+            (AuthChoice::Basic, None, _) if stored.auth != auth && !may_have_users(settings) => {
                 return Err(missing("users-file", "given with --auth basic; `tidemill user add` makes one"));
             }
+            (AuthChoice::Basic, users, None) => Some(IdentitySettings::Basic { users }),
             (AuthChoice::Oidc, users, Some(provider)) => Some(IdentitySettings::Oidc { provider, users }),
+            (AuthChoice::Oidc, _, None) if settings.shared.auth.is_none() => {
+                return Err(missing(
+                    "oidc-issuer",
+                    "given, because the cluster uses --auth oidc; only another --auth ends that",
+                ));
+            }
             (AuthChoice::Oidc, _, None) => return Err(missing("oidc-issuer", "given with --auth oidc")),
             (AuthChoice::None, None, None) => None,
             (AuthChoice::None, Some(_), _) => {
@@ -97,10 +87,9 @@ impl SecurityConfig {
             .transpose()?;
         Ok(Self {
             logins,
-            tls: tls(settings)?,
+            tls: tls(settings, client_auth)?,
             trusted_proxies,
             password_policy: PasswordPolicy { length_min },
-            has_tenant_fallback: settings.default_tenant_fallback(),
         })
     }
 
@@ -113,10 +102,17 @@ impl SecurityConfig {
         }
     }
 
+    /// Whether clients must present a certificate.
+    pub fn client_auth(&self) -> ClientAuthChoice {
+        match self.tls.as_ref().and_then(|files| files.clients.as_ref()) {
+            Some((_, ClientCertificates::Required)) => ClientAuthChoice::Required,
+            _ => ClientAuthChoice::Optional,
+        }
+    }
+
     /// Whether clients have full access without credentials or a certificate.
     pub fn is_open(&self) -> bool {
-        let clients = self.tls.as_ref().and_then(|files| files.clients.as_ref());
-        self.logins.is_none() && clients.is_none_or(|(_, mode)| *mode != ClientCertificates::Required)
+        self.logins.is_none() && self.client_auth() == ClientAuthChoice::Optional
     }
 
     /// Validates the files, so that an error is reported before a long recovery.
@@ -127,8 +123,7 @@ impl SecurityConfig {
         self.tls.as_ref().map_or(Ok(()), EndpointTlsFiles::check).map_err(|error| unusable_tls(&error))?;
         let users = match &self.logins {
             None => None,
-            Some(IdentitySettings::Basic { users }) => Some(users),
-            Some(IdentitySettings::Oidc { users, .. }) => users.as_ref(),
+            Some(IdentitySettings::Basic { users } | IdentitySettings::Oidc { users, .. }) => users.as_ref(),
         };
         let read = users.map(|path| Directory::read(path)).transpose();
         read.map(drop).map_err(|error| unusable(IdentityError::from(error).to_string()))
@@ -144,9 +139,6 @@ impl SecurityConfig {
         topics: &Arc<TopicDirectory>,
         clock: &Clock,
     ) -> Result<Security, Fatal> {
-        if self.logins.is_some() {
-            restrict_access(&data_dir.join("partitions"));
-        }
         let store = Arc::new(IdentityStore(topics.clone()));
         self.open_with(Some(Replication { store, local_copy: data_dir.join(LOCAL_COPY_FILE) }), clock)
     }
@@ -162,34 +154,40 @@ impl SecurityConfig {
     fn open_with(&self, replication: Option<Replication>, clock: &Clock) -> Result<Security, Fatal> {
         let tls = self.tls.clone().map(EndpointTls::start).transpose();
         let tls = tls.map_err(|error| unusable_tls(&error))?;
-        let has_tenant_fallback = replication.as_ref().and_then(|it| it.store.has_tenant_fallback());
+        // A standby does not know its cluster's tenants.
+        let fallback = replication.as_ref().map_or(Some(false), |it| it.store.tenant_fallback());
         let identity =
             self.logins.clone().map(|settings| Identity::start_with(settings, replication, clock.clone()));
         let mut identity = identity.transpose().map_err(|error| unusable(error.to_string()))?;
         if let Some(identity) = &mut identity {
             identity.password_policy = self.password_policy;
             identity.accepts_certificates = self.tls.as_ref().is_some_and(|files| files.clients.is_some());
-            identity.set_tenant_fallback(has_tenant_fallback.unwrap_or(self.has_tenant_fallback));
+            identity.set_tenant_fallback(fallback);
         }
         Ok(Security { identity: identity.map(Into::into), tls })
     }
 }
 
-/// Limits a directory to its owner and group, because the log of partition 1 contains password hashes.
-pub(crate) fn restrict_access(directory: &Path) {
-    let restricted =
-        std::fs::create_dir_all(directory).and_then(|()| directory.metadata()).and_then(|metadata| {
-            match metadata.permissions().mode() {
-                mode if mode & 0o007 == 0 => Ok(()),
-                mode => std::fs::set_permissions(directory, PermissionsExt::from_mode(mode & !0o007)),
-            }
-        });
-    if let Err(error) = restricted {
-        tracing::warn!(
-            "cannot hide the password hashes in {} from other users: {error}",
-            directory.display()
-        );
+impl super::Config {
+    /// Whether the users file or the data directory has a tenant other than the default one.
+    pub fn has_several_tenants(&self) -> bool {
+        let in_file = self.settings.users_file.as_deref().and_then(|path| Directory::read(path).ok());
+        let directories = Vec::from_iter(in_file.into_iter().chain(stored_directory(&self.data_dir)));
+        let partitions = tidemill_directory::stored_identity(&self.data_dir).map_or(0, |it| it.partitions);
+        let topics = topics_file::load(&self.data_dir, partitions, u32::MAX);
+        let of_topics = topics.iter().map(|topic| topic.tenant.as_str());
+        directories
+            .iter()
+            .flat_map(Directory::tenants)
+            .chain(of_topics)
+            .any(|it| !TenantScope::default().contains(it))
     }
+}
+
+/// Whether other brokers or a backup can provide the users.
+fn may_have_users(settings: &Settings) -> bool {
+    let is_new = !tidemill_directory::has_identity(&settings.data_dir());
+    settings.standby_of.is_none() && (!is_new || settings.join())
 }
 
 fn unusable(reason: String) -> Fatal {
@@ -232,21 +230,26 @@ fn console(settings: &Settings) -> ConsoleClient {
     }
 }
 
-fn tls(settings: &Settings) -> Result<Option<EndpointTlsFiles>, ConfigError> {
+fn tls(settings: &Settings, client_auth: ClientAuthChoice) -> Result<Option<EndpointTlsFiles>, ConfigError> {
     let authority = settings.tls_client_ca.clone();
-    if settings.tls_client_auth.is_some() && authority.is_none() {
-        return Err(missing("tls-client-ca", "given with --tls-client-auth"));
+    if client_auth == ClientAuthChoice::Required && authority.is_none() {
+        let range =
+            "given, because clients must present a certificate; only `--tls-client-auth optional` ends that";
+        return Err(missing("tls-client-ca", range));
     }
-    let mode = match settings.tls_client_auth() {
+    let mode = match client_auth {
         ClientAuthChoice::Required => ClientCertificates::Required,
         ClientAuthChoice::Optional => ClientCertificates::Optional,
     };
     match (settings.tls_cert.clone(), settings.tls_key.clone()) {
+        (Some(_), _) if settings.tls == Some(false) => {
+            Err(out_of_range("tls", false, "left out with --tls-cert"))
+        }
         (Some(certificate), Some(key)) => {
             let clients = authority.map(|authority| (authority, mode));
             Ok(Some(EndpointTlsFiles { certificate, key, clients }))
         }
-        (None, None) if authority.is_none() => Ok(None),
+        (None, None) if authority.is_none() && settings.tls != Some(true) => Ok(None),
         (None, _) => Err(missing("tls-cert", "given too: TLS needs tls-cert and tls-key")),
         (_, None) => Err(missing("tls-key", "given too: TLS needs tls-cert and tls-key")),
     }
@@ -258,34 +261,26 @@ mod tests {
 
     #[test]
     fn logins_need_what_they_are_checked_with() {
-        let check = |settings: Settings, expected: &str| {
-            let error = settings.resolve().expect_err(expected).to_string();
-            assert!(error.contains(expected), "{error}");
-        };
-        let path = || Some("file".into());
-        let basic = Some(AuthChoice::Basic);
-        let issuer = || Some("https://id.example".to_owned());
-        check(Settings { auth: basic, ..Settings::default() }, "users-file is missing");
-        check(Settings { users_file: path(), ..Settings::default() }, "users-file is given");
-        check(Settings { auth: Some(AuthChoice::Oidc), ..Settings::default() }, "oidc-issuer is missing");
-        let oidc = Settings { auth: Some(AuthChoice::Oidc), oidc_issuer: issuer(), ..Settings::default() };
-        check(oidc.clone(), "oidc-audience is missing");
-        let audience = Some(vec!["tidemill".to_owned()]);
-        check(
-            Settings { auth: basic, users_file: path(), oidc_audience: audience.clone(), ..oidc.clone() },
-            "oidc-issuer",
-        );
-        check(Settings { tls_cert: path(), ..Settings::default() }, "tls-key is missing");
-        check(Settings { tls_client_ca: path(), ..Settings::default() }, "tls-cert is missing");
-        let proxies = Some(vec!["proxy.example".to_owned()]);
-        check(
-            Settings { trusted_proxies: proxies, ..Settings::default() },
-            "trusted-proxies is proxy.example",
-        );
-        let required = Some(ClientAuthChoice::Required);
-        check(Settings { tls_client_auth: required, ..Settings::default() }, "tls-client-ca is missing");
-
-        let security = Settings { oidc_audience: audience, ..oidc }.resolve().unwrap().security;
+        let resolve = |file: &str| toml::from_str::<Settings>(&file.replace("; ", "\n")).unwrap().resolve();
+        let oidc = "oidc-issuer = 'https://id.example'; oidc-audience = ['tidemill']";
+        for (file, expected) in [
+            ("auth = 'basic'", "users-file is missing"),
+            ("users-file = 'f'", "users-file is given"),
+            ("auth = 'oidc'", "oidc-issuer is missing"),
+            ("auth = 'oidc'; oidc-issuer = 'https://id.example'", "oidc-audience is missing"),
+            (&format!("auth = 'basic'; users-file = 'f'; {oidc}"), "oidc-issuer is given"),
+            ("tls-cert = 'f'", "tls-key is missing"),
+            ("tls = true", "tls-cert is missing"),
+            ("tls = false; tls-cert = 'f'; tls-key = 'f'", "tls is false"),
+            ("tls-client-ca = 'f'", "tls-cert is missing"),
+            ("trusted-proxies = ['proxy.example']", "trusted-proxies is proxy.example"),
+            ("tls-client-auth = 'required'", "tls-client-ca is missing"),
+        ] {
+            let error = resolve(file).expect_err(file).to_string();
+            assert!(error.contains(expected), "{file}: {error}");
+        }
+        assert!(!resolve("tls-cert = 'f'; tls-key = 'f'; tls-client-ca = 'f'").unwrap().security.is_open());
+        let security = resolve(&format!("auth = 'oidc'; {oidc}")).unwrap().security;
         assert_eq!((security.method(), security.is_open()), (LoginMethod::Oidc, false));
         let released = Settings::default().resolve().unwrap().security;
         assert_eq!((released.method(), released.is_open(), &released.tls), (LoginMethod::None, true, &None));

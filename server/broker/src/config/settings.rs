@@ -2,20 +2,18 @@
 //! help text.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use tidemill_backup::Location;
+use tidemill_cluster::ClusterFlags;
 use tidemill_core::address::Address;
 use tidemill_core::io::BackendChoice;
 use tidemill_model::timer::units::{Days, Hours, Milliseconds, Seconds};
 use tidemill_secrets::SecretSettings;
 
-use super::{
-    AuthChoice, ByteCount, ClientAuthChoice, HistoryChoice, KibCount, ListenerSettings, PlacementChoice,
-};
+use super::{ByteCount, KibCount, ListenerSettings, PlacementChoice};
 
 /// The I/O backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
@@ -76,6 +74,9 @@ tidemill_core::settings! {
         #[arg(value_name = "FILE")]
         #[serde(skip)]
         machine config: PathBuf,
+        /// The key `base-dir` of the file: the directory to which its relative paths refer, itself relative to the file.
+        #[arg(skip)]
+        machine base_dir as Option<PathBuf>,
         /// Directory in which the broker stores its data
         #[arg(value_name = "DIR")]
         machine data_dir: PathBuf = "tidemill-data",
@@ -120,19 +121,6 @@ tidemill_core::settings! {
         /// Process variable whose value is the key for `--placement by-key`
         #[arg(value_name = "NAME", help_heading = RESOURCES)]
         machine placement_variable: String,
-        /// Reject a process instance whose business ID an active instance of the same process has. Use the same value on all
-        /// brokers
-        #[arg(help_heading = RESOURCES)]
-        cluster unique_business_ids: bool = false,
-        /// Write the variables of polled jobs to JOB_BATCH ACTIVATED records, even if no sink exports them. Use the same value on
-        /// all brokers
-        #[arg(help_heading = RESOURCES)]
-        cluster log_job_variables: bool = false,
-        /// How long a repeated request with the same idempotency key returns the first process instance. Use the same value
-        /// on all brokers
-        #[arg(value_name = "SECONDS", help_heading = RESOURCES, value_parser = Seconds::parse::<NonZeroU32>)]
-        #[serde(default, deserialize_with = "Seconds::deserialize")]
-        cluster idempotency_seconds: NonZeroU32 = 86400,
         /// I/O backend for the disk and the network
         #[arg(help_heading = STORAGE)]
         machine io: IoChoice = "auto",
@@ -160,7 +148,7 @@ tidemill_core::settings! {
         machine join: bool = false,
         /// With an empty data directory, create a new cluster only after `tidemill cluster bootstrap`
         ///
-        /// Without this option, a majority of brokers that have lost their disks creates a new, empty cluster.
+        /// Without this option, the initial members create a cluster as soon as all of them are running and empty.
         #[arg(help_heading = CLUSTER)]
         machine await_bootstrap: bool = false,
         /// Open the peer port of a single broker, so that other brokers can join it. After the first one was added, the port is
@@ -183,7 +171,7 @@ tidemill_core::settings! {
         #[arg(value_name = "N", help_heading = CLUSTER)]
         cluster cluster_size: u32,
         /// Initial number of replicas of each partition. It must be the same on all brokers, and stays the same when you run
-        /// `tidemill cluster change` [default: 1]
+        /// `tidemill cluster change` [default: that of the cluster, else 3 or the cluster size if that is less]
         #[arg(value_name = "N", help_heading = CLUSTER)]
         cluster replication_factor: u32,
         /// Name of the cluster. Brokers with a different name are ignored. It cannot be changed after the first start
@@ -207,6 +195,10 @@ tidemill_core::settings! {
         /// start, a broker remembers the other members
         #[arg(value_name = "HOST:PORT,...", help_heading = CLUSTER)]
         machine contact_points: Vec<String>,
+        /// Set it to false to open the peer port to the network without TLS. Anyone who reaches the port can then read and
+        /// change all data [default: required beyond loopback]
+        #[arg(help_heading = CLUSTER)]
+        machine peer_tls: bool,
         /// PEM certificate chain, leaf first, for mutual TLS between brokers [default: disabled]
         ///
         /// The certificate must be valid for `broker-N.peers.tidemill`, where N is the node ID, or for `*.peers.tidemill`. Set
@@ -229,21 +221,23 @@ tidemill_core::settings! {
         #[arg(value_name = "MS", help_heading = CLUSTER, value_parser = Milliseconds::parse::<u64>)]
         #[serde(default, deserialize_with = "Milliseconds::deserialize")]
         machine heartbeat_ms: u64 = 50,
-        /// Authentication method for clients
-        #[arg(help_heading = SECURITY)]
-        cluster auth: AuthChoice = "none",
+        /// The settings that apply to the whole cluster.
+        #[command(flatten)]
+        #[serde(flatten)]
+        nested shared as ClusterFlags,
         /// File that defines users, groups, roles and tenants. Create it with `tidemill user add`. Changes take effect
         /// immediately
         ///
         /// With `--auth oidc`, the file assigns roles to the users, groups and claims in tokens.
         #[arg(value_name = "FILE", help_heading = SECURITY)]
         machine users_file: PathBuf,
-        /// Give the default tenant to callers who are assigned to no tenant. Turn it off if you use tenants
-        #[arg(help_heading = SECURITY)]
-        cluster default_tenant_fallback: bool = true,
         /// Refuse new passwords that have fewer characters. Without a minimum, fewer than 8 cause a warning
         #[arg(value_name = "N", help_heading = SECURITY)]
         machine password_min_length: usize,
+        /// Set it to false to accept passwords and tokens from the network without TLS, for example behind a proxy that
+        /// terminates it [default: required beyond loopback, except with `--auth none`]
+        #[arg(help_heading = SECURITY)]
+        machine tls: bool,
         /// PEM certificate chain, leaf first, that enables TLS for gRPC and HTTP clients. The file is reloaded when it changes
         /// [default: disabled]
         #[arg(value_name = "FILE", help_heading = SECURITY)]
@@ -254,9 +248,6 @@ tidemill_core::settings! {
         /// PEM CA certificates for verifying client certificates. A certificate's common name identifies a user in --users-file
         #[arg(value_name = "FILE", help_heading = SECURITY)]
         machine tls_client_ca: PathBuf,
-        /// Whether clients must present a certificate
-        #[arg(help_heading = SECURITY)]
-        machine tls_client_auth: ClientAuthChoice = "optional",
         /// Issuer URL of the OpenID Connect provider. The broker appends `/.well-known/openid-configuration` to discover its
         /// endpoints
         #[arg(value_name = "URL", help_heading = SECURITY)]
@@ -329,23 +320,9 @@ tidemill_core::settings! {
         /// continue [default: half of the memory of the machine, container or service]
         #[arg(value_name = "BYTES", help_heading = RESOURCES)]
         machine memory: ByteCount,
-        /// What the history stores. If this is not set, the broker keeps its previous mode, or inherits that of its cluster
-        /// [default: full]
-        #[arg(help_heading = HISTORY)]
-        cluster history: HistoryChoice,
         /// Disk space for the history of all partitions. The oldest data is deleted first [default: a fifth of the disk]
         #[arg(value_name = "BYTES", help_heading = HISTORY)]
         machine history_bytes: ByteCount,
-        /// Number of days for which the history is retained
-        #[arg(value_name = "DAYS", help_heading = HISTORY, value_parser = Days::parse::<u32>)]
-        #[serde(default, deserialize_with = "Days::deserialize")]
-        cluster history_days: u32 = 30,
-        /// Variables whose values are hidden from the history, sinks and people. `*` matches any text
-        #[arg(value_name = "NAME,...", help_heading = HISTORY)]
-        cluster history_mask: Vec<String>,
-        /// Variables that are omitted from the history entirely, including their names. `*` matches any text
-        #[arg(value_name = "NAME,...", help_heading = HISTORY)]
-        cluster history_leave_out: Vec<String>,
         /// Location of documents: `file:///DIRECTORY` or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). A cluster needs the
         /// same shared location on all brokers. S3 credentials are read as for --backup-store [default: in the data directory of
         /// a single broker]
@@ -374,35 +351,17 @@ tidemill_core::settings! {
         #[arg(help_heading = CONNECTORS)]
         machine check_webhooks: bool,
         /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). It
-        /// must be the same on all brokers. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID`
+        /// must be the same on all brokers, and a directory must exist. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID`
         /// [default: disabled]
         #[arg(value_name = "URL", help_heading = BACKUP)]
         cluster backup_store: Location,
         /// Encrypt backups with the key in this file. Create it with `tidemill backup new-key` [default: no encryption]
         #[arg(value_name = "FILE", help_heading = BACKUP)]
         machine backup_key_file: PathBuf,
-        /// Archive the log to the backup store every few seconds, which enables point-in-time recovery. It must be the same on
-        /// all brokers
-        #[arg(help_heading = BACKUP)]
-        cluster backup_log: bool = false,
-        /// Create a backup whenever the newest one is this old. It must be the same on all brokers [default: disabled]
-        #[arg(value_name = "SECONDS", help_heading = BACKUP, value_parser = Seconds::parse::<NonZeroU32>)]
-        #[serde(default, deserialize_with = "Seconds::deserialize")]
-        cluster backup_interval_seconds: NonZeroU32,
-        /// Delete the backups and the archived log that no restore to this many seconds ago or later needs. It must be the same
-        /// on all brokers [default: disabled]
-        #[arg(value_name = "SECONDS", help_heading = BACKUP, value_parser = Seconds::parse::<NonZeroU32>)]
-        #[serde(default, deserialize_with = "Seconds::deserialize")]
-        cluster backup_retention_seconds: NonZeroU32,
         /// Run as a standby of the cluster that archives its log to this backup store. The broker serves no clients until
         /// `tidemill standby promote`. It reads an encrypted store with --backup-key-file [default: not a standby]
         #[arg(value_name = "URL", help_heading = BACKUP)]
         machine standby_of: Location,
-        /// Time zone for `now()`, `today()` and timers: a region such as `Europe/Berlin`, or a UTC offset. Use the same value
-        /// on all brokers, or times will depend on which broker is the leader
-        /// [default: the system time zone, from TZ or /etc/localtime]
-        #[arg(value_name = "ZONE", allow_hyphen_values = true)]
-        cluster time_zone: String,
         /// Allow clients to control the engine's clock with `PUT /v2/clock`. Use it only for tests
         #[arg(help_heading = TESTING)]
         machine controlled_clock: bool = false,

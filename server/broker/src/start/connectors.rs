@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Request;
-use tidemill_cluster::{ClusterView, OnlineSetting};
+use tidemill_cluster::ClusterView;
 use tidemill_connectors::{Broker, BrokerError, Connectors, Host, Transport, TransportFuture};
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
-use tidemill_feel::Zone;
 use tidemill_gateway::{GatewayHandle, LocalClient};
 use tidemill_identity::{Caller, CallerKind, Permission, Permissions, TenantScope};
 
@@ -62,13 +61,13 @@ pub(super) fn start(
         permissions: Permissions::of(&PERMISSIONS).into(),
         tenants: TenantScope::All,
     });
-    let zone = view.settings().override_of(OnlineSetting::TimeZone);
+    let settings = Arc::clone(view.catalog().settings());
     let host = Host {
         broker: Broker::new(Arc::new(LocalTransport { client, caller }), None),
         secrets: config.secrets.clone(),
         registry: registry.clone(),
         clock: clock.clone(),
-        zone: zone.and_then(|it| Zone::from_setting(&it)).unwrap_or(config.time_zone.zone),
+        zone: Arc::new(move || settings.current().time_zone),
     };
     let mut settings = config.connectors.clone();
     let count_max = (descriptors::raise_limit() / FILES_PER_JOB).clamp(1, u64::from(u32::MAX)) as usize;

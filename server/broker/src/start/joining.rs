@@ -2,22 +2,25 @@
 
 use std::io::ErrorKind;
 use std::net::{TcpListener, ToSocketAddrs};
+use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_cluster::ClusterView;
 use tidemill_cluster::admission::{Admission, AdmissionResponse, NodeIdRequest, inquiry};
 use tidemill_cluster::bootstrap::CANDIDATE_GRACE_NS;
 use tidemill_core::background::Backoff;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::BrokerId;
 use tidemill_core::signal::StopSignals;
+use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
-use tidemill_directory::{DirectorySettings, has_identity};
+use tidemill_directory::{DataDirectory, DirectorySettings, has_identity};
 use tidemill_net::PeerTls;
 use tidemill_net::inquiry::inquire;
 
 use super::advertised_address::resolve_peer;
-use super::errors::{interrupted, no_peer_port};
-use super::supervisor::Supervisor;
+use super::errors::{interrupted, no_peer_port, no_thread};
+use super::supervisor::{Supervisor, restart};
 use crate::config::{ClusterConfig, Config, PeerTlsFiles};
 
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -155,4 +158,38 @@ pub(super) fn join_if_new(
             return Err(interrupted());
         }
     }
+}
+
+/// Gives a candidate without `--replication-factor` the factor of the cluster at its contact points. With the default, it
+/// would not recognize a cluster that has another one.
+pub(super) fn adopt_factor(
+    config: &Config,
+    directory: &Arc<DataDirectory>,
+    view: &Arc<ClusterView>,
+) -> Result<Option<Task>, Fatal> {
+    if !directory.identity().is_candidate() || config.cluster.requested.replication_factor.is_some() {
+        return Ok(None);
+    }
+    let (cluster, directory, view) = (config.cluster.clone(), Arc::clone(directory), Arc::clone(view));
+    let tls = cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?;
+    let task = Task::start("adopt-factor", move || {
+        if view.candidate().is_none() {
+            return Next::Done;
+        }
+        let own = directory.identity();
+        let differs = |it: &Admission| {
+            (&it.cluster_name, it.cluster_size, it.partitions)
+                == (&own.cluster_name, own.cluster_size, own.partitions)
+                && it.replication_factor != own.replication_factor
+        };
+        if let Some(Admission { replication_factor, .. }) =
+            request_admission(&cluster, tls.as_ref(), false).ok().filter(differs)
+            && view.candidate().is_some()
+            && directory.update(|it| it.replication_factor = replication_factor).is_ok()
+        {
+            restart(&format!("the cluster has the replication factor {replication_factor}"));
+        }
+        Next::After(RETRY_PAUSE_MAX)
+    });
+    task.map(Some).map_err(|error| no_thread("adopt-factor", &error))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidemill_admin::health::{self, BrokerFacts};
 use tidemill_admin::{
-    BrokerHistory, Certificates, ClusterSettings, DeletionPreview, HistoryLosses, backups, sinks, stages,
+    BrokerHistory, Certificates, DeletionPreview, HistoryLosses, SettingsService, backups, sinks, stages,
     standby,
 };
 use tidemill_cluster::{ClusterView, ViewTopology};
@@ -23,10 +23,10 @@ use tidemill_search::scatter::HistorySearch;
 use tidemill_shard::wiring::GatewaySide;
 
 use super::errors::{no_thread, unusable};
+use super::loggers;
 use super::machine::Machine;
 use super::running::Wiring;
 use super::sinks::LogConsumers;
-use super::{exposed_endpoints, loggers};
 use crate::config::{Config, ConnectorKind};
 
 /// Binds the gRPC and the HTTP address if their port is 0, so that the broker reports and advertises the actual ports.
@@ -137,7 +137,6 @@ pub(super) fn open(
     setup.topics = view.topic_directory().clone();
     setup.placement = config.placement.clone();
     setup.has_both_loopbacks = config.settings.development.is_some();
-    setup.zone = config.time_zone.zone;
     setup.security = config.security.open_replicated(&config.data_dir, &setup.topics, clock)?;
     if let (Some(identity), Some(audit)) = (&setup.security.identity, &consumers.audit) {
         identity.set_audit_writer(audit.local.clone());
@@ -165,7 +164,7 @@ pub(super) fn open(
     let coordinator =
         Coordinator::new(backup, view.clone(), rpc.clone(), consumers.metadata.clone(), registry);
     let (history, sinks) = (consumers.history.clone(), consumers.sinks.clone());
-    let settings = ClusterSettings::start(
+    let settings = SettingsService::start(
         (crate::config::given(&config.settings), directory.identity().is_candidate()),
         (view.clone(), rpc.clone()),
         consumers.metadata.clone(),
@@ -233,7 +232,7 @@ pub(super) fn open(
 
 fn facts(config: &Config, machine: &Machine, directory: &DataDirectory) -> BrokerFacts {
     let open =
-        Vec::from_iter(exposed_endpoints::all(config, directory.has_peers()).iter().map(ToString::to_string));
+        Vec::from_iter(config.exposed_endpoints(directory.has_peers()).iter().map(ToString::to_string));
     let fields = tidemill_api::health::Health {
         io: machine.backend_name().to_owned(),
         io_diagnosis: machine.io.probe.diagnosis.clone(),

@@ -14,7 +14,6 @@ mod documents;
 mod earlier_release;
 mod endpoints;
 mod errors;
-mod exposed_endpoints;
 mod history_policy;
 mod joining;
 mod listeners;
@@ -25,6 +24,7 @@ mod lost_files;
 mod machine;
 mod metric_names;
 mod plan;
+mod privacy;
 mod running;
 mod shards;
 mod sinks;
@@ -47,6 +47,8 @@ use tidemill_core::{descriptors, fatal_steps};
 use tidemill_directory::{DataDirectory, FATAL_STEPS};
 use tidemill_gateway::HandedSockets;
 
+pub use privacy::keep_files_private;
+
 use crate::config::{Config, Settings};
 use supervisor::Supervisor;
 
@@ -62,6 +64,7 @@ pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoi
         let reason = format!("cannot use the sockets passed by the service manager (LISTEN_FDS): {error}");
         Fatal::new(ExitCode::Port, reason)
     })?;
+    keep_files_private();
     listeners::choose_free_ports(&mut config)?;
     warnings.iter().for_each(|text| tracing::warn!("{text}"));
     start_and_wait(&config, on_ready)
@@ -103,7 +106,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         joined.map_or_else(|| joining::join_if_new(config, &signals, &supervisor), |it| Ok(Some(it)))?;
     if joined.is_none() {
         bootstrap::check_capacity(config)?;
-        bootstrap::check_new_standalone(config)?;
+        bootstrap::check_new_standalone(config, &signals, &supervisor)?;
     }
     let wanted = joined.unwrap_or_else(|| config.cluster.requested.clone());
     let fallback = config.host.partitions() as u32;
@@ -113,12 +116,13 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     sinks::history_mode(config, &directory)?;
     // Check again, because only the data directory may show that the broker has peers.
     let is_clustered = directory.has_peers();
-    let checked = config.may_lose.check(is_clustered);
+    let checked = config.may_lose.check(is_clustered).and_then(|()| config.check_exposure(is_clustered));
     checked.map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
     let config = &advertised_address::resolve(config, &directory)?;
     earlier_release::leave_behind(config, &mut directory)?;
     let directory = Arc::new(directory);
-    exposed_endpoints::warn(config, is_clustered);
+    config.warn_of_exposure(is_clustered);
+    privacy::close(directory.path());
     if directory.identity().isolated {
         tracing::warn!(
             "this data directory is an isolated copy: peers, sinks, connectors and the stores for backups, documents and \
@@ -144,7 +148,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         broker = directory.identity().node_id.get(),
         brokers = directory.placement().brokers().len(),
         io = machine.backend_name(),
-        zone = running.view().settings().get(tidemill_cluster::OnlineSetting::TimeZone).map(tracing::field::display),
+        zone = %running.view().settings().current().time_zone,
         "ready"
     );
     drop(watchdog);

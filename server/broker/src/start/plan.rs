@@ -126,16 +126,13 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
         helper: plan.helper(shard).get().cloned().unwrap_or_else(Helper::inline),
         engine: EngineConfig {
             compiled_bytes_max: compiled_bytes_max(plan),
-            zone: plan.config.time_zone.zone,
             global_listeners: plan.config.global_listeners.clone(),
             is_restored: identity.restored || engine.is_restored,
             nonce: super::bootstrap::random(),
-            idempotency_ms: i64::from(plan.config.settings.idempotency_seconds().get()) * 1_000,
             fatal_steps: tidemill_core::fatal_steps::repeated(
                 &plan.path().join(tidemill_directory::FATAL_STEPS),
             ),
             checks_webhooks: plan.config.checks_webhooks,
-            has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..engine
         },
         directory: plan.directory.partition_path(partition),

@@ -177,6 +177,7 @@ impl Running {
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
         let (rpc, peer_certificate) = (clustering.rpc.take(), clustering.certificate.take());
         let files = lost_files::start(directory.clone(), view.clone(), records.clone(), shards.clone())?;
+        let factor = super::joining::adopt_factor(config, directory, &view)?;
         let parts = Wiring {
             gateways,
             routes,
@@ -199,7 +200,7 @@ impl Running {
             view,
             topology,
             peer_port,
-            tasks: [reconciler, files].into_iter().chain(sink_tasks).chain(monitors).collect(),
+            tasks: [reconciler, files].into_iter().chain(factor).chain(sink_tasks).chain(monitors).collect(),
             consumers: parts.consumers.clone(),
         };
         Ok((running, parts))

@@ -1,7 +1,5 @@
 //! Starts the audit log and the sinks of each partition's log: the history, the log archiver and the exporters.
 
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,19 +54,9 @@ fn log_share(config: &Config, held_count: usize) -> u64 {
 
 /// Determines and stores the mode of the history for which this broker votes.
 pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result<HistoryChoice, Fatal> {
-    choose_mode(&config.data_dir, directory.is_new(), config.settings.history).map_err(|error| {
+    choose_mode(&config.data_dir, directory.is_new(), config.settings.shared.history).map_err(|error| {
         Fatal::new(ExitCode::DataDirectory, format!("cannot determine the history mode: {error}"))
     })
-}
-
-/// Removes the permissions of other users from a directory. Release 0.3 left it readable.
-fn restrict(path: &Path) {
-    if let Ok(mode) = path.metadata().map(|metadata| metadata.permissions().mode())
-        && mode & 0o007 != 0
-        && let Err(error) = std::fs::set_permissions(path, PermissionsExt::from_mode(mode & !0o007))
-    {
-        tracing::warn!("cannot close {} to other users: {error}", path.display());
-    }
 }
 
 impl LogConsumers {
@@ -88,9 +76,6 @@ impl LogConsumers {
         let policy = source.current();
         if policy.mode.is_none() {
             peers.view.settings().set_lacks_history();
-        }
-        for name in [HISTORY, AUDIT] {
-            restrict(&config.data_dir.join(name));
         }
         // The files fall behind while the history is off, and a new history starts with what the logs still have.
         let folder = config.data_dir.join(HISTORY);

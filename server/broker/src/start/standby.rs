@@ -11,7 +11,6 @@
 //!
 //! A promoted broker that has lost its disk starts as a standby again, until it finds its cluster at a contact point.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -36,7 +35,7 @@ use tidemill_recovery::{Standby, StandbySettings, StoreSettings, require_empty};
 use super::errors::{no_thread, unusable};
 use super::joining;
 use super::supervisor::Supervisor;
-use super::{exposed_endpoints, listeners, loggers};
+use super::{listeners, loggers};
 use crate::config::{Config, PeerTlsFiles};
 
 /// How often a standby checks whether the brokers at its contact points have been promoted.
@@ -112,15 +111,11 @@ pub(super) fn run_until_promoted(
             .map_err(|reason| unusable(format!("{reason}; a standby needs an empty one")))?;
     }
     create(&directory)?;
-    crate::config::restrict_access(&directory);
-    // The log of partition 1 contains password hashes.
-    if let Err(error) = std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o750)) {
-        tracing::warn!("cannot hide {} from other users: {error}", directory.display());
-    }
+    super::privacy::close(data_dir);
     let _lock = DataDirectory::lock(&directory).map_err(unusable)?;
     let mirror = Arc::new(Mirror::open(&directory, key.as_ref()).map_err(unusable)?);
     let standby = Arc::new(Standby::new(settings(config, source), Arc::clone(&mirror), Clock::system()));
-    exposed_endpoints::warn(config, false);
+    config.warn_of_exposure(false);
     let endpoints = open_endpoints(config, &standby)?;
     // These tasks are not awaited after a signal: they may be waiting for the store, and they tolerate a crash.
     let following =

@@ -1,8 +1,11 @@
 //! Reports the state of the process to the service manager (sd_notify), if there is one.
 
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::Duration;
 
 use sd_notify::NotifyState;
+use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::signal::{StopSignal, StopSignals};
 
 /// The service manager, if there is one.
@@ -63,4 +66,17 @@ impl Supervisor {
             }
         }
     }
+}
+
+/// Replaces the process with a new one.
+pub(super) fn restart(reason: &str) -> ! {
+    // The sockets of a service manager would not be passed on, and it restarts the broker anyway.
+    let mut failure = String::new();
+    if std::env::var_os("LISTEN_FDS").is_none() {
+        tracing::warn!("{reason}; restarting");
+        let (mut arguments, program) = (std::env::args_os(), std::env::current_exe().unwrap_or_default());
+        let error = Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
+        failure = format!(" ({error})");
+    }
+    Fatal::new(ExitCode::Divergence, format!("{reason}; it must be restarted{failure}")).exit()
 }

@@ -1,7 +1,5 @@
 //! The task that drives the [`Reconciler`] with the broker's data directory, shards and sinks.
 
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +17,7 @@ use tidemill_partition::PartitionSettings;
 use tidemill_shard::reconciler::{Environment, Membership, Progress, Reconciler, ReplicaSpec};
 use tidemill_shard::{ShardError, ShardOrder};
 
+use super::bootstrap::StoreCheck;
 use super::earlier_release;
 use super::errors::no_thread;
 use super::loading::Receivers;
@@ -39,7 +38,10 @@ pub(super) fn start_reconciler(
     receivers: Receivers,
     shards: Arc<Shards>,
 ) -> Result<Task, Fatal> {
-    let mut broker = Broker { plan, receivers };
+    let identity = plan.directory.identity();
+    let may_bootstrap = identity.is_candidate() && !identity.joined;
+    let store_check = may_bootstrap.then(|| StoreCheck::start(&plan.config)).transpose()?;
+    let mut broker = Broker { plan, receivers, store_check };
     let task = Task::start("topics", move || {
         // The step that adds partitions to the map does nothing else with them.
         shards.start_needed(&broker.plan, &[]).unwrap_or_else(|fatal| fatal.exit());
@@ -78,6 +80,8 @@ pub(super) fn purge_deleted(plan: &Plan) -> impl FnMut() + use<> {
 struct Broker {
     plan: Plan,
     receivers: Receivers,
+    /// Present while the broker may bootstrap a cluster.
+    store_check: Option<StoreCheck>,
 }
 
 impl Broker {
@@ -100,20 +104,11 @@ impl Environment for Broker {
     }
 
     fn restart(&mut self, reason: &str) {
-        // The sockets of a service manager would not be passed on, and it restarts the broker anyway.
-        let mut failure = String::new();
-        if std::env::var_os("LISTEN_FDS").is_none() {
-            tracing::warn!("{reason}; restarting without them");
-            let (mut arguments, program) = (std::env::args_os(), std::env::current_exe().unwrap_or_default());
-            let error =
-                Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
-            failure = format!(" ({error})");
-        }
-        Fatal::new(
-            ExitCode::Divergence,
-            format!("{reason}; it has dropped them, and must be restarted{failure}"),
-        )
-        .exit()
+        super::supervisor::restart(reason)
+    }
+
+    fn store_refusal(&mut self) -> Option<String> {
+        self.store_check.as_ref()?.refusal().map(|it| it.reason)
     }
 
     fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError> {
@@ -128,7 +123,9 @@ impl Environment for Broker {
         }
         self.update(|it| {
             (it.cluster_id, it.level, it.joined, it.bootstrap) = (cluster_id, level, joined, Some(record))
-        })
+        })?;
+        self.store_check = None;
+        Ok(())
     }
 
     fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), ShardError> {

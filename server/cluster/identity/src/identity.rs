@@ -20,7 +20,7 @@ use crate::credentials::Login;
 use crate::expiring_map::{Mac, MacSigner};
 use crate::files::watch;
 use crate::limits::{VERIFIER_THREAD_COUNT, WAITING_LOGIN_COUNT_MAX};
-use crate::oidc::{CodeLogins, NO_USER_CLAIM, OidcError, OidcSettings, Provider, Rejected};
+use crate::oidc::{CodeLogins, NO_USER_CLAIM, OidcError, OidcSettings, Provider, Rejected, TOO_MANY_GROUPS};
 use crate::password::verify_password;
 use crate::replication::{Executor, LocalCopy, Replication, Replicator, Sources, Store, joined};
 use crate::throttle::{LoginThrottle, ThrottleKeys};
@@ -66,8 +66,8 @@ impl FromStr for LoginMethod {
 pub enum IdentitySettings {
     /// Users authenticate with a password or a client certificate.
     Basic {
-        /// The users file.
-        users: PathBuf,
+        /// The users file. Without one, the cluster's users apply.
+        users: Option<PathBuf>,
     },
     /// Clients authenticate with tokens. The users file maps their names, groups and claims to permissions.
     Oidc {
@@ -158,7 +158,7 @@ impl Identity {
         clock: Clock,
     ) -> Result<Self, IdentityError> {
         let (users, provider) = match settings {
-            IdentitySettings::Basic { users } => (Some(users), None),
+            IdentitySettings::Basic { users } => (users, None),
             IdentitySettings::Oidc { provider, users } => (users, Some(provider)),
         };
         let provider = provider.map(|settings| Provider::start(settings, clock.clone())).transpose()?;
@@ -194,9 +194,9 @@ impl Identity {
         })
     }
 
-    /// Sets whether callers without a list of tenants get the default tenant, until the cluster's store has a value.
-    pub fn set_tenant_fallback(&self, is_on: bool) {
-        self.shared.sources.set_tenant_fallback(is_on);
+    /// Sets [`Store::tenant_fallback`] until the store is polled.
+    pub fn set_tenant_fallback(&self, fallback: Option<bool>) {
+        self.shared.sources.set_tenant_fallback(fallback);
     }
 
     /// Sets the writer that stores audit entries for searching. It can be set only once.
@@ -401,13 +401,18 @@ impl Shared {
         }
         let login = Login::parse(authorization)?;
         let name = if let Login::Basic { name, .. } = &login { name.as_str() } else { "" };
-        let keys = ThrottleKeys::new(&self.signer, address, name);
+        let (keys, directory) = (ThrottleKeys::new(&self.signer, address, name), self.directory());
+        // A client that repeats a wrong password learns nothing, and must not lock out those that have the right one.
+        let hash = directory.file().users.get(name).and_then(|user| user.password.as_deref());
+        let attempt = keys.attempt(&self.signer, authorization, hash.unwrap_or_default());
+        if locked(&self.throttle).is_rejected(attempt, self.clock.monotonic_ns()) {
+            return Err(Refusal::WrongPassword.into());
+        }
         let wait_ns = locked(&self.throttle).wait_ns(keys, self.clock.monotonic_ns());
         // Signatures cannot be brute-forced, so invalid tokens are counted but never throttled.
         if wait_ns > 0 && matches!(login, Login::Basic { .. }) {
             return Err(Refusal::TooManyFailedLogins { wait_s: wait_ns.div_ceil(1_000_000_000) }.into());
         }
-        let directory = self.directory();
         let checked = match (&login, &self.provider) {
             (Login::Basic { name, password }, None) => self.check_password(&directory, name, password),
             (Login::Bearer(token), Some(provider)) => self.check_token(&directory, provider, token),
@@ -427,6 +432,9 @@ impl Shared {
             Err(error) => {
                 if matches!(&error, VerifyError::Refused(refusal) if refusal.is_failed_login()) {
                     self.record_failure(keys, name, address);
+                }
+                if matches!(&error, VerifyError::Refused(Refusal::WrongPassword)) {
+                    locked(&self.throttle).record_rejection(attempt, self.clock.monotonic_ns());
                 }
                 Err(error)
             }
@@ -462,7 +470,7 @@ impl Shared {
         let subject = provider.subject(token).map_err(|rejected| match rejected {
             Rejected::UnknownKey => VerifyError::UnknownKey,
             Rejected::Expired => Refusal::ExpiredToken.into(),
-            Rejected::Invalid(NO_USER_CLAIM) => Refusal::Unusable(NO_USER_CLAIM).into(),
+            Rejected::Invalid(reason @ (NO_USER_CLAIM | TOO_MANY_GROUPS)) => Refusal::Unusable(reason).into(),
             Rejected::Invalid(reason) => {
                 tracing::debug!(reason, "rejected a token");
                 Refusal::InvalidToken.into()

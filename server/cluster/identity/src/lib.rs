@@ -52,7 +52,7 @@ pub use certificate_watch::{CertificateStatus, CertificateWatch};
 pub use credentials::Credentials;
 pub use effective_permissions::{EffectivePermissions, IdPatterns};
 pub use identity::{Identity, IdentityError, IdentitySettings, LoginMethod};
-pub use password::{HashedPassword, PasswordPolicy};
+pub use password::{HashedPassword, PasswordPolicy, generate_password};
 pub use password_proof::PasswordProof;
 pub use permission::{Permission, Permissions, Requirement};
 pub use refusal::{Refusal, RefusalKind};

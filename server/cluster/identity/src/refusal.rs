@@ -43,6 +43,14 @@ pub enum Refusal {
     /// The caller has lost tenants or ids since the request started.
     #[error("the caller's permissions have changed; send the request again")]
     Reduced,
+    /// The broker cannot tell whether it protects the data as its cluster requires, or knows that it does not.
+    #[error("{0}")]
+    Unprotected(&'static str),
+    /// A proxy has forwarded the request to a broker for which nobody has chosen an authentication method.
+    #[error(
+        "this broker has no authentication, so it serves no proxy; start it with --auth basic, oidc or none"
+    )]
+    Proxied,
 }
 
 fn alternative(permission: Permission) -> String {
@@ -64,15 +72,15 @@ impl Refusal {
     /// The status to respond with.
     pub fn kind(&self) -> RefusalKind {
         match self {
-            Self::Forbidden(_) | Self::Limited(_) | Self::Reduced => RefusalKind::Forbidden,
-            Self::Busy => RefusalKind::Unavailable,
+            Self::Forbidden(_) | Self::Limited(_) | Self::Reduced | Self::Proxied => RefusalKind::Forbidden,
+            Self::Busy | Self::Unprotected(_) => RefusalKind::Unavailable,
             _ => RefusalKind::Unauthenticated,
         }
     }
 
     /// Whether the refusal is transient, which means that the credentials may still be valid.
     pub fn is_transient(&self) -> bool {
-        matches!(self, Self::Busy | Self::TooManyFailedLogins { .. })
+        matches!(self, Self::Busy | Self::Unprotected(_) | Self::TooManyFailedLogins { .. })
     }
 
     /// Whether the refusal counts as a failed login.

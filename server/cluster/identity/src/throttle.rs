@@ -32,6 +32,11 @@ impl ThrottleKeys {
             by_address: signer.sign(&[b"address", &bytes]),
         }
     }
+
+    /// Identifies the check of some credentials from this address against a stored hash.
+    pub(crate) fn attempt(&self, signer: &MacSigner, authorization: &[u8], hash: &str) -> Mac {
+        signer.sign(&[b"attempt", &self.by_name.0, hash.as_bytes(), authorization])
+    }
 }
 
 /// Truncates an IPv6 address to its /64 prefix, because a client usually controls that entire network.
@@ -73,6 +78,15 @@ impl LoginThrottle {
         let failures = Failures { count, not_before_ns: now_ns + wait_ns };
         self.0.insert(mac, failures, now_ns + FAILURE_TTL_NS, now_ns);
         count
+    }
+
+    /// Whether this [attempt](ThrottleKeys::attempt) has failed before.
+    pub(crate) fn is_rejected(&self, attempt: Mac, now_ns: u64) -> bool {
+        self.0.get(&attempt, now_ns).is_some()
+    }
+
+    pub(crate) fn record_rejection(&mut self, attempt: Mac, now_ns: u64) {
+        self.0.insert(attempt, Failures::default(), now_ns + FAILURE_TTL_NS, now_ns);
     }
 
     /// Resets the count for the name, but not the count for the address.

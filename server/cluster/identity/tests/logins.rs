@@ -26,7 +26,7 @@ fn edit(
 }
 
 fn start(users: &Path, clock: Clock) -> Identity {
-    Identity::start(IdentitySettings::Basic { users: users.into() }, clock).expect("a users file")
+    Identity::start(IdentitySettings::Basic { users: Some(users.into()) }, clock).expect("a users file")
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ fn file_edits_are_atomic() {
     refused(edit(&path, |file| file.add("bob", &change("", &[]))), "a password must have between");
     refused(edit(&path, |file| file.remove("bob")), "user 'bob' does not exist");
     refused(edit(&path, |file| file.change("bob", &change("long enough", &[]))), "user 'bob' does not exist");
-    let settings = IdentitySettings::Basic { users: dir.path("none.toml") };
+    let settings = IdentitySettings::Basic { users: Some(dir.path("none.toml")) };
     let error = Identity::start(settings, Clock::system()).unwrap_err();
     assert!(matches!(error, IdentityError::Access(AccessError::File { .. })), "{error}");
 }

@@ -33,7 +33,7 @@ impl Cluster {
 
     /// Starts or restarts a broker with this users file, and waits until the file is merged.
     async fn start(&self, name: &str, file: &str) -> Broker {
-        let settings = IdentitySettings::Basic { users: self.dir.write(name, file) };
+        let settings = IdentitySettings::Basic { users: Some(self.dir.write(name, file)) };
         let local_copy = self.dir.path(&format!("{name}.json"));
         let replication = Some(Replication { store: self.store.clone(), local_copy });
         let identity =

@@ -46,7 +46,8 @@ impl World {
     }
 
     fn start(&mut self, broker: usize) {
-        let candidacy = Candidacy::new(BrokerId(broker as u32), self.initial, DEFAULT_ID, None);
+        let mut candidacy = Candidacy::new(BrokerId(broker as u32), self.initial, DEFAULT_ID);
+        candidacy.set_refusal(None);
         self.processes[broker].get_or_insert(Process { candidacy, peers: BTreeMap::new(), elapsed_ns: 0 });
     }
 
@@ -141,22 +142,18 @@ fn empty_disks_join_a_single_survivor() {
 }
 
 #[test]
-fn any_majority_founds_a_cluster_after_the_grace_period_if_all_partitions_can_start() {
-    for (factor, is_founded) in [(3, true), (2, false), (1, false)] {
-        let mut world = World::new(3, factor, 1);
-        world.run(&[0, 2], CANDIDATE_GRACE_NS - STEP_NS);
-        assert_eq!(world.member(0), None);
-        world.run(&[0, 2], 4 * STEP_NS);
-        assert_eq!(world.member(0).is_some(), is_founded, "factor {factor}");
-        world.run(&[0, 1, 2], 4 * STEP_NS);
-        assert_eq!(world.member(1), Some((world.member(0).unwrap().0, !is_founded)));
-    }
+fn a_majority_waits_for_the_last_initial_broker() {
+    let mut world = World::new(3, 3, 1);
+    world.run(&[0, 2], 10 * CANDIDATE_GRACE_NS);
+    assert_eq!([0, 2].map(|it| world.member(it)), [None; 2]);
+    world.run(&[0, 1, 2], 4 * STEP_NS);
+    assert!(world.member(0).is_some() && world.member(1) == world.member(0));
 }
 
 #[test]
 fn a_leftover_volume_does_not_attract_an_empty_disk() {
     let candidate = BootstrapRecord::of_candidate(9).candidate.unwrap();
-    let mut candidacy = Candidacy::new(BrokerId(0), Distribution::new(5, 1, 3).unwrap(), DEFAULT_ID, None);
+    let mut candidacy = Candidacy::new(BrokerId(0), Distribution::new(5, 1, 3).unwrap(), DEFAULT_ID);
     let peers = BTreeMap::from([(BrokerId(4), None)]);
     assert!(matches!(candidacy.decide(&candidate, &peers, 0), Decision::Wait(_)));
     candidacy.note_cluster(BrokerId(1), 100);

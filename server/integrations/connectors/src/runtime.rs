@@ -30,7 +30,7 @@ pub struct Host {
     /// The clock.
     pub clock: Clock,
     /// The time zone of expressions.
-    pub zone: Zone,
+    pub zone: Arc<dyn Fn() -> Zone + Send + Sync>,
 }
 
 /// The state that all connectors of a process share.
@@ -47,7 +47,7 @@ pub struct Context {
     pub registry: Registry,
     /// The clock.
     pub clock: Clock,
-    zone: Zone,
+    zone: Arc<dyn Fn() -> Zone + Send + Sync>,
     stop: watch::Receiver<bool>,
 }
 
@@ -57,7 +57,7 @@ impl Context {
         let now_ms = self.clock.wall().ms();
         Environment {
             now_ms,
-            zone: self.zone,
+            zone: (self.zone)(),
             seed: (now_ms as u64).rotate_left(32) ^ self.clock.monotonic_ns(),
         }
     }

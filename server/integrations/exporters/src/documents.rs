@@ -200,7 +200,7 @@ impl DocumentExporter {
 
 impl Exporter for DocumentExporter {
     fn export(&mut self, batch: &Batch) -> Result<(), Failure> {
-        let settings = self.context.settings.history();
+        let settings = self.context.settings.current();
         for record in batch.records() {
             let record = record.map_err(Failure::of)?;
             if self.context.filter.matches(&record) {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
-use tidemill_cluster::{ClusterView, HistorySettings, Topic};
+use tidemill_cluster::{ClusterSettings, ClusterView, Topic};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
@@ -193,11 +193,7 @@ impl Sink for LeaderSink {
     }
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
-        self.of
-            .broker
-            .view
-            .wait_for_history_settings()
-            .ok_or_else(|| Failure::from(HistorySettings::PENDING))?;
+        self.of.broker.view.wait_for_settings().ok_or_else(|| Failure::from(ClusterSettings::PENDING))?;
         self.place = batch.position();
         let rest;
         let batch = match self.checkpoint.since_ms {

@@ -29,7 +29,7 @@ tidemill_core::settings! {
         machine secrets_dir: PathBuf,
         /// Prefix of the environment variables that hold secrets. With an empty prefix, no variables are read
         #[arg(value_name = "PREFIX", help_heading = "Secrets")]
-        machine secrets_env_prefix: String = "SECRET_",
+        machine secrets_env_prefix: String = "TIDEMILL_SECRET_",
     }
 }
 

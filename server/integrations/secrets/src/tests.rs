@@ -156,7 +156,10 @@ fn tenants_are_isolated() {
     {
         assert!(store.read(tenant, name).is_err(), "{tenant} {name}");
     }
-    assert_eq!(store.variables("acme", "a-b"), ["SECRET_acme__a-b", "SECRET_acme__a_b", "SECRET_acme__A_B"]);
+    assert_eq!(
+        store.variables("acme", "a-b"),
+        ["a-b", "a_b", "A_B"].map(|it| format!("TIDEMILL_SECRET_acme__{it}"))
+    );
     for (tenant, name) in [("", "acme__A"), ("", "acme-.A"), ("acme", "_A"), ("acme", "b__A")] {
         assert!(store.variables(tenant, name).is_empty(), "{tenant} {name}");
     }

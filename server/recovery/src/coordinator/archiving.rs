@@ -40,7 +40,7 @@ impl Archiving {
     }
 
     fn apply(&mut self) -> io::Result<()> {
-        let is_on = self.view.settings().archives_log();
+        let is_on = self.view.settings().current().backup_log;
         if let Some(name) = self.running.take_if(|_| !is_on) {
             self.sinks.detach(&name);
             tracing::info!("stopped archiving the log");

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tidemill_backup::limits::CLOCK_ERROR_MS_MIN;
 use tidemill_backup::{ArchiveGaps, BackupId, LogStream, StoreContents};
-use tidemill_cluster::{ClusterView, OnlineSetting};
+use tidemill_cluster::ClusterView;
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::task::{Next, Task};
@@ -67,12 +67,12 @@ impl Schedule {
         let settings = self.view.settings();
         if self.has_gap(now_ms) {
             Some("a backup, because the archived log has a gap")
-        } else if self.may_lack_base && settings.archives_log() {
+        } else if self.may_lack_base && settings.current().backup_log {
             Some("the first backup after a restore, so that the log can be archived")
-        } else if is_future(self.newest_ms, now_ms) && settings.archives_log() {
+        } else if is_future(self.newest_ms, now_ms) && settings.current().backup_log {
             Some("a backup, because the newest one is dated in the future")
         } else {
-            let interval = settings.seconds(OnlineSetting::BackupIntervalSeconds);
+            let interval = Some(settings.current().backup_interval_seconds).filter(|it| *it > 0);
             interval
                 .is_some_and(|seconds| is_due(self.newest_ms, seconds, now_ms))
                 .then_some("a scheduled backup")

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tidemill_backup::{BackupError, BackupId, DivergenceCheck, Findings, Scrubber, StoreContents, time_text};
-use tidemill_cluster::{OnlineSetting, Problem};
+use tidemill_cluster::Problem;
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Registry};
@@ -214,11 +214,10 @@ impl Coordinator {
     }
 
     fn refresh(&self, watch: &mut Watch, now: Now) {
-        let (archives_log, now_ms) = (self.view.settings().archives_log(), now.wall.ms());
+        let (archives_log, now_ms) = (self.view.settings().current().backup_log, now.wall.ms());
         watch.archiving_ms = if archives_log { watch.archiving_ms.min(now_ms) } else { i64::MAX };
         // Otherwise only commands use the store, and they report its errors themselves.
-        let is_automatic =
-            archives_log || self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds).is_some();
+        let is_automatic = archives_log || self.view.settings().current().backup_interval_seconds > 0;
         let (problem, gap) = match self.read_store(watch, now.monotonic_ns) {
             Ok((stored, Findings { backup: fault, log: gap, .. }, other_writer)) => {
                 watch.read_ns = Some(now.monotonic_ns);
@@ -275,7 +274,8 @@ impl Coordinator {
 
     fn backup_problem(&self, stored: &StoreContents, watch: &Watch, now_ms: i64) -> Option<String> {
         let interval_ms =
-            i64::from(self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds)?) * 1000;
+            i64::from(Some(self.view.settings().current().backup_interval_seconds).filter(|it| *it > 0)?)
+                * 1000;
         // A time in the future comes from a clock error, and must not hide a problem.
         let is_past = |ms: &i64| *ms <= now_ms + LATE_MS;
         let newest_ms = stored.newest_ms.filter(is_past);

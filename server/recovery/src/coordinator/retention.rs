@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tidemill_backup::{BackupId, RetentionPreview, StoreLock};
-use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::SteadyClock;
 
@@ -33,7 +32,7 @@ impl Coordinator {
     }
 
     pub(super) fn delete_expired(self: &Arc<Self>, retention: &mut Retention) -> Result<(), Refused> {
-        let seconds = self.view.settings().seconds(OnlineSetting::BackupRetentionSeconds);
+        let seconds = Some(self.view.settings().current().backup_retention_seconds).filter(|it| *it > 0);
         let (now, period_ms) = (self.local.clock.now(), i64::from(seconds.unwrap_or(0)) * 1000);
         let now_ms = retention.clock.read(now, if period_ms > 0 { period_ms } else { i64::MAX });
         let Some((seconds, now_ms)) = seconds.zip(now_ms) else { return Ok(()) };
@@ -43,7 +42,7 @@ impl Coordinator {
         if is_current || self.view.own_term(PartitionId::CATALOG).is_none() || !self.may_coordinate() {
             return Ok(());
         }
-        if !self.view.is_agreed(OnlineSetting::BackupRetentionSeconds) {
+        if !self.view.settings().is_retention_agreed() {
             return Ok(());
         }
         retention.searched = Some((inputs, now_ms));

@@ -33,8 +33,6 @@ pub struct Bootstrap {
     pub has_peers: bool,
     /// The cluster ID that follows from the cluster's name.
     pub default_id: u64,
-    /// Why a candidate must not bootstrap a cluster, although it was not started with `--join`.
-    pub refusal: Option<String>,
     /// Whether a candidate bootstraps a cluster only after `tidemill cluster bootstrap`.
     pub awaits_order: bool,
 }

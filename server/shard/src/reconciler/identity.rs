@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy, Decision};
-use tidemill_cluster::{ClusterView, Problem, joined};
+use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy, Candidate, Decision};
+use tidemill_cluster::{ClusterView, Knowledge, Problem, joined};
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 
@@ -46,19 +46,20 @@ pub fn conflict_message(cluster_id: u64) -> String {
 /// Starts the candidacy of a directory that belongs to no cluster yet.
 pub(super) fn start_candidacy(view: &ClusterView, bootstrap: &Bootstrap) -> Option<Candidacy> {
     let candidate = bootstrap.record.candidate.as_ref()?;
-    let joining = "it was started with --join, and no broker of a running cluster has responded; check --contact-points";
-    let refusal = if bootstrap.joined { Some(joining.to_owned()) } else { bootstrap.refusal.clone() };
-    let waiting = "it was started with --await-bootstrap; start the brokers that have the cluster's data, or if the cluster \
-                   is new, run `tidemill cluster bootstrap`";
-    let refusal =
-        refusal.or_else(|| (bootstrap.awaits_order && !candidate.has_proposed()).then(|| waiting.to_owned()));
-    let mut candidacy =
-        Candidacy::new(view.broker_id(), *view.map().distribution(), bootstrap.default_id, refusal);
-    if bootstrap.awaits_order {
-        candidacy.require_all();
-    }
+    let candidacy = Candidacy::new(view.broker_id(), *view.map().distribution(), bootstrap.default_id);
     view.announce(candidacy.announcement(candidate));
     Some(candidacy)
+}
+
+/// Why a candidate must not bootstrap a cluster now.
+fn refusal(view: &ClusterView, bootstrap: &Bootstrap, environment: &mut impl Environment) -> Option<String> {
+    let joining = "it was started with --join, and no broker of a running cluster has responded; check --contact-points";
+    let waiting = "it was started with --await-bootstrap; start the brokers that have the cluster's data, or if the cluster \
+                   is new, run `tidemill cluster bootstrap`";
+    let has_proposed = bootstrap.record.candidate.as_ref().is_some_and(Candidate::has_proposed);
+    let is_waiting = bootstrap.awaits_order && !has_proposed && !view.is_bootstrap_ordered();
+    let refusal = bootstrap.joined.then(|| joining.to_owned()).or_else(|| environment.store_refusal());
+    refusal.or_else(|| is_waiting.then(|| waiting.to_owned()))
 }
 
 impl Reconciler {
@@ -72,9 +73,7 @@ impl Reconciler {
             candidacy.note_cluster(broker, cluster_id);
         }
         let candidate = self.bootstrap.record.candidate.as_ref().expect("the directory is a candidate");
-        let Bootstrap { awaits_order, joined, refusal, .. } = &self.bootstrap;
-        if *awaits_order && !joined && refusal.is_none() && view.is_bootstrap_ordered() {
-            candidacy.permit();
+        if candidacy.set_refusal(refusal(&view, &self.bootstrap, environment)) {
             view.announce(candidacy.announcement(candidate));
         }
         let membership = match candidacy.decide(candidate, &view.announcements(), elapsed_ns) {
@@ -117,6 +116,7 @@ impl Reconciler {
         view.catalog().raise_level(level);
         view.level().raise(level);
         view.map().set_placement(self.placement.clone());
+        view.settings().set_knowledge(Knowledge::Nothing);
         view.adopt_cluster_id(cluster_id);
         self.publish_lineage();
         view.problems().set(Problem::Bootstrap, None);

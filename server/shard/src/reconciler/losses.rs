@@ -41,7 +41,7 @@ impl Reconciler {
         environment.save_placement(&placement)?;
         self.store_bootstrap(BootstrapRecord { catalog_term: replacement.term, ..record }, environment)?;
         environment
-            .restart("this broker knew of topics or changes from a log that the cluster has discarded");
+            .restart("this broker knew of topics or changes from a log that the cluster has discarded, and has dropped them");
         Ok(Progress::Waiting)
     }
 

@@ -39,7 +39,7 @@ impl MaskEnds {
                 }
             }
         }
-        let settings = view.settings().history();
+        let settings = view.settings().current();
         let is_open = |it: &PartitionId| {
             settings.removed_masks.0.iter().any(|removal| removal.ends.get(it.index()) == Some(&None))
         };

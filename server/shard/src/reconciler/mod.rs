@@ -26,7 +26,7 @@ use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTIT
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::{PartitionId, Term};
 use tidemill_core::level::Level;
-use tidemill_engine::EngineConfig;
+use tidemill_engine::{EngineConfig, OnlineConfig};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::{ConsensusSettings, PartitionSettings};
 use tidemill_raft::generation_of;
@@ -49,6 +49,8 @@ pub trait Environment {
     fn stop(&mut self, reason: String);
     /// Replaces the process with a new one.
     fn restart(&mut self, reason: &str);
+    /// Why the backup store forbids a new cluster, or does not permit one yet. It does not block.
+    fn store_refusal(&mut self) -> Option<String>;
     /// Durably records the epochs of this disk and of its peers.
     fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError>;
     /// Durably and atomically records the cluster of a former candidate.
@@ -114,6 +116,8 @@ pub struct Reconciler {
     bootstrapped_ns: Option<u64>,
     /// When a metadata command may be sent again.
     next_put_ns: u64,
+    /// Whether the first settings that this process has received require a restart.
+    must_restart: bool,
     /// Whether the catalog was confirmed at the start of the last step.
     is_confirmed: bool,
     /// The revision of the metadata in the last step.
@@ -142,7 +146,18 @@ pub fn engine_config(view: &ClusterView, partition: PartitionId) -> EngineConfig
     let has_recovery = view.catalog().metadata().get(tidemill_record::value::RECOVERY_ENTRY).is_some();
     let is_restored = has_recovery || is_recovered(view) == Some(true);
     let defaults = EngineConfig::in_topic(partition, range.first(), range.partition_count);
-    EngineConfig { is_restored, ..defaults }
+    let OnlineConfig { zone, has_unique_business_ids, idempotency_ms } = online_config(view);
+    EngineConfig { is_restored, zone, has_unique_business_ids, idempotency_ms, ..defaults }
+}
+
+/// The engine settings that follow from the cluster's settings.
+pub(crate) fn online_config(view: &ClusterView) -> OnlineConfig {
+    let settings = view.settings().current();
+    OnlineConfig {
+        zone: settings.time_zone,
+        has_unique_business_ids: settings.unique_business_ids,
+        idempotency_ms: i64::from(settings.idempotency_seconds.get()) * 1_000,
+    }
 }
 
 /// Whether partition 1 was ever restored or forced; `None` while it has had no known leader.
@@ -174,6 +189,7 @@ impl Reconciler {
             started_ns: None,
             bootstrapped_ns: None,
             next_put_ns: 0,
+            must_restart: false,
             is_confirmed: false,
             metadata_revision: 0,
             placement: map.placement().clone(),

@@ -1,7 +1,9 @@
 //! Writes this broker's facts to the metadata store, and copies those that it needs at its next start from there.
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, storable};
-use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem};
+use tidemill_cluster::{
+    Access, Knowledge, LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem,
+};
 use tidemill_core::ids::{BrokerId, PartitionId};
 
 use super::{Environment, Reconciler};
@@ -56,14 +58,19 @@ impl Reconciler {
     pub(super) fn restore_settings(&self) {
         let (bootstrap, settings) = (&self.bootstrap, self.view.settings());
         let record = &bootstrap.record;
-        let is_standalone = !bootstrap.has_peers && (!bootstrap.restored || record.settings.is_some());
+        let knowledge = match record.settings {
+            _ if record.candidate.is_some() => Knowledge::NoCluster,
+            None if bootstrap.has_peers || bootstrap.restored => Knowledge::Nothing,
+            Some(_) if bootstrap.has_peers => Knowledge::Copy,
+            _ => Knowledge::Enough,
+        };
         self.view.topic_directory().set_host_limits(record.has_host_limits);
         settings.set_overrides(record.overrides.clone());
         let stored = record.settings.clone().unwrap_or_default();
-        settings.restore(&stored, bootstrap.has_peers, is_standalone);
+        settings.restore(&stored, bootstrap.has_peers, knowledge);
         let own = settings.own();
-        for (name, value) in settings.effective().iter().filter(|(name, value)| own.get(*name) != Some(value))
-        {
+        let differs = |(name, value): &(&String, &String)| own.get(*name).is_some_and(|own| own != *value);
+        for (name, value) in settings.effective().iter().filter(differs) {
             tracing::info!(setting = name, value, "using the cluster's value of a setting");
         }
     }
@@ -74,10 +81,11 @@ impl Reconciler {
         let (view, record) = (self.view.clone(), &self.bootstrap.record);
         let is_complete = view.catalog().is_confirmed() && view.count_votes();
         let has_copy = record.settings.is_some() || self.is_confirmed;
-        if view.settings().history().is_pending
+        if view.settings().current().is_pending
             && (is_complete || has_copy && self.elapsed_ns(environment) >= CANDIDATE_GRACE_NS)
         {
-            view.settings().confirm_history();
+            view.settings().set_knowledge(Knowledge::Enough);
+            self.must_restart = view.settings().access() == Access::Outdated;
         }
     }
 
@@ -104,13 +112,10 @@ impl Reconciler {
             environment,
         )?;
         self.publish_lineage();
-        let names = Vec::from_iter(self.view.differing_settings()).join(", ");
-        let message = format!(
-            "these settings must be the same on all brokers, but are not: {names}; see `tidemill config`"
-        );
-        let restart = "the cluster's history is enabled, but this broker was started without one; restart it";
-        let restart = || self.view.settings().needs_restart().then(|| restart.to_owned());
-        self.view.problems().set(Problem::Settings, (!names.is_empty()).then_some(message).or_else(restart));
+        if std::mem::take(&mut self.must_restart) {
+            environment.restart("the cluster requires authentication that this broker was started without");
+        }
+        self.view.problems().set(Problem::Settings, self.view.settings().problem());
         Ok(())
     }
 

@@ -3,8 +3,8 @@
 //! A copy of a disk from the current epoch looks like a broker that was down, so it votes. A stale volume is therefore attached
 //! here only when the other replicas have stored everything. `surroundings.rs` attaches older ones without that precaution.
 
+use tidemill_cluster::Problem;
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS};
-use tidemill_cluster::{OnlineSetting, Problem};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_shard::ShardOrder;
@@ -138,8 +138,7 @@ fn wipe_majority(operator: &mut Operator<'_>, survivor: usize) -> Result<(), Str
     operator.force_survivor(survivor)
 }
 
-/// The empty brokers cannot tell this from a first start, unless their backup store has backups. They bootstrap a new
-/// cluster, which must stay separate from the survivor.
+/// The empty brokers cannot tell this from a first start, so they must wait for the survivor.
 fn wipe_majority_without_survivor(operator: &mut Operator<'_>, survivor: usize) -> Result<(), String> {
     let wiped = others(survivor);
     if !operator.stop_majority(survivor)? {
@@ -149,22 +148,12 @@ fn wipe_majority_without_survivor(operator: &mut Operator<'_>, survivor: usize) 
     wiped.into_iter().for_each(|host| world.replace_disk(host));
     switch_all_on(world);
     switch_off(world, survivor);
-    if world.hosts[survivor].site.has_backups {
-        operator.wait_until("a report of the empty directories", |it| {
-            wiped.into_iter().any(|host| reports(it.world, host, Problem::Bootstrap))
-        })?;
-        operator.expect_refusal(SECOND_NS)?;
-        if wiped.into_iter().any(|host| operator.world.is_foreign(host)) {
-            return Err("a new cluster was bootstrapped although the store has backups".to_owned());
-        }
-    } else {
-        operator.wait_until("a new cluster", |it| wiped.into_iter().all(|host| it.world.is_foreign(host)))?;
-        switch_all_on(operator.world);
-        operator.wait_until("a report of the other cluster on all brokers", |it| {
-            (0..BROKER_COUNT).all(|host| reports(it.world, host, Problem::ForeignBrokers))
-        })?;
-        operator.expect_refusal(SECOND_NS)?;
-        wiped.into_iter().for_each(|host| operator.world.replace_disk(host));
+    operator.wait_until("a report of the empty directories", |it| {
+        wiped.into_iter().any(|host| reports(it.world, host, Problem::Bootstrap))
+    })?;
+    operator.expect_refusal(SECOND_NS)?;
+    if wiped.into_iter().any(|host| operator.world.is_foreign(host)) {
+        return Err("a new cluster was bootstrapped without an initial broker".to_owned());
     }
     operator.force_survivor(survivor)
 }
@@ -220,7 +209,7 @@ pub(super) fn restart(world: &mut World, host: usize) {
 }
 
 fn zone_of(world: &World, host: usize) -> Option<String> {
-    world.hosts[host].process.as_ref()?.view.settings().override_of(OnlineSetting::TimeZone)
+    world.hosts[host].process.as_ref()?.view.settings().overrides().remove("time-zone")
 }
 
 impl Operator<'_> {
@@ -250,8 +239,7 @@ impl Operator<'_> {
             let (host, now_ns) = (world.rng.below(BROKER_COUNT), world.now_ns);
             let is_outdated = zone_of(world, host).unwrap_or_default() != zone;
             if let Some(process) = world.hosts[host].process.as_mut().filter(|_| is_outdated) {
-                let command =
-                    process.view.catalog().metadata().put_command(&OnlineSetting::TimeZone.entry(), zone);
+                let command = process.view.catalog().metadata().put_command("settings/time-zone", zone);
                 let run = &mut process.shards[process.view.map().shard_of(PartitionId::FIRST)];
                 run.next_ns = run.next_ns.min(now_ns);
                 run.orders.send(ShardOrder::PutMetadata(command)).expect("the shard runs");

@@ -109,6 +109,10 @@ impl Environment for Machine<'_> {
         self.steps.push((RESTARTED, None));
     }
 
+    fn store_refusal(&mut self) -> Option<String> {
+        self.site.has_backups.then(|| "its backup store has backups".to_owned())
+    }
+
     fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError> {
         self.site.epochs = record.clone();
         Ok(())

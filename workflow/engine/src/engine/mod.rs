@@ -39,7 +39,6 @@ use std::collections::VecDeque;
 use thiserror::Error;
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
-use tidemill_feel::Zone;
 use tidemill_feel::budget::Reading;
 use tidemill_record::frame::{FrameKind, StreamOpenFrame};
 use tidemill_record::print::check_value;
@@ -52,7 +51,7 @@ use crate::backlog::{Backlog, Origin, Usage};
 use crate::behavior::resumption;
 use crate::buffers::Buffers;
 use crate::command::{Command, Processed};
-use crate::config::{EngineConfig, Overrides};
+use crate::config::{EngineConfig, OnlineConfig};
 use crate::context::FollowUp;
 use crate::definition::{Definitions, MissingModel};
 use crate::document_order::DocumentOrder;
@@ -114,9 +113,7 @@ pub enum ApplyError {
 /// The engine of one partition.
 pub struct Engine {
     config: EngineConfig,
-    /// The settings of [`Overrides`] as they are configured.
-    configured: (Zone, bool, i64),
-    overrides_version: u64,
+    config_version: u64,
     /// Boxed, because the table headers take more than 100 KB.
     state: Box<State>,
     definitions: Definitions,
@@ -184,18 +181,17 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Overrides settings for later commands. `None` restores the configured value.
-    pub fn set_overrides(&mut self, version: u64, overrides: &Overrides) {
-        self.overrides_version = version;
-        self.config.zone =
-            overrides.zone.as_deref().and_then(Zone::from_setting).unwrap_or(self.configured.0);
-        self.config.has_unique_business_ids = overrides.has_unique_business_ids.unwrap_or(self.configured.1);
-        self.config.idempotency_ms = overrides.idempotency_ms.unwrap_or(self.configured.2);
+    /// Changes settings for later commands.
+    pub fn reconfigure(&mut self, version: u64, online: OnlineConfig) {
+        self.config_version = version;
+        self.config.zone = online.zone;
+        self.config.has_unique_business_ids = online.has_unique_business_ids;
+        self.config.idempotency_ms = online.idempotency_ms;
     }
 
-    /// The version in the last call of [`Engine::set_overrides`]; 0 for a new engine.
-    pub fn overrides_version(&self) -> u64 {
-        self.overrides_version
+    /// The version in the last call of [`Engine::reconfigure`]; 0 for a new engine.
+    pub fn config_version(&self) -> u64 {
+        self.config_version
     }
 
     /// Creates an engine with an empty state.
@@ -205,8 +201,7 @@ impl Engine {
         let keys = KeyGenerator::new(config.partition_id, 0, 0);
         let definitions = Definitions::new(config.compiled_bytes_max);
         Self {
-            configured: (config.zone, config.has_unique_business_ids, config.idempotency_ms),
-            overrides_version: 0,
+            config_version: 0,
             config,
             state: Box::new(State::new()),
             definitions,

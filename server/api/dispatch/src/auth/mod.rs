@@ -12,6 +12,7 @@
 //!
 //! Without `--auth`, the guard is not installed, and handlers receive [`Principal::unrestricted`].
 
+mod access;
 mod client;
 mod guard;
 mod operation;
@@ -19,6 +20,7 @@ mod principal;
 mod recheck;
 mod trusted_proxies;
 
+pub use access::{access, is_proxied, try_access};
 pub use client::{BuiltinCaller, Client};
 pub use guard::{Admission, Guard};
 pub use operation::Operation;

@@ -5,7 +5,6 @@ use std::task::{Context, Poll};
 use super::long_poll::Cursor;
 use crate::auth::Principal;
 use crate::tenant::public_id;
-use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
 use tidemill_record::frame::{CommandFrame, FrameKind, QueryFrame, encoded};
 use tidemill_record::query::{ListIdentityRows, Request};
@@ -52,10 +51,7 @@ impl PendingRequests {
         self.scratch.redirected_to = attempt.moved_to;
         let mut header = command.encode(&mut self.scratch)?;
         if let Route::BusinessId(hash) = header.route
-            && self
-                .settings()
-                .switch_override(OnlineSetting::UniqueBusinessIds)
-                .unwrap_or(self.config.placement.has_unique_business_ids)
+            && self.settings().current().unique_business_ids
         {
             header.route = Route::Partition(self.topic(topic).topic.business_id_partition(hash));
         }

@@ -47,8 +47,6 @@ pub struct PlacementSettings {
     pub policy: Policy,
     /// For placement by key: the variable to use if the client sends no key.
     pub variable: Option<String>,
-    /// Whether business ids are unique. An instance with an id then goes only to the partition of its hash.
-    pub has_unique_business_ids: bool,
 }
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Result;
 use serde_json::value::RawValue;
-use tidemill_cluster::HistorySettings;
+use tidemill_cluster::ClusterSettings;
 use tidemill_core::ids::PartitionId;
 use tidemill_record::ValueType;
 use tidemill_record::masks::{self, MASKED_VALUE, replace_member};
@@ -11,7 +11,7 @@ use tidemill_record::masks::{self, MASKED_VALUE, replace_member};
 use crate::visibility::HIDDEN_NAME;
 
 /// A variable that is left out keeps its record, because readers continue after the last position that they have received.
-fn record(settings: &HistorySettings, json: &str) -> Result<String> {
+fn record(settings: &ClusterSettings, json: &str) -> Result<String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Header {
@@ -47,7 +47,7 @@ pub(crate) fn replace_items(
 }
 
 /// The response of `/records`.
-pub(super) fn record_lines(settings: &HistorySettings, lines: String) -> Result<String> {
+pub(super) fn record_lines(settings: &ClusterSettings, lines: String) -> Result<String> {
     if !settings.has_masks() {
         Ok(lines)
     } else {
@@ -56,7 +56,7 @@ pub(super) fn record_lines(settings: &HistorySettings, lines: String) -> Result<
 }
 
 /// The response of `/records/tail`.
-pub(super) fn record_tail(settings: &HistorySettings, json: String) -> Result<String> {
+pub(super) fn record_tail(settings: &ClusterSettings, json: String) -> Result<String> {
     if !settings.has_masks() {
         Ok(json)
     } else {

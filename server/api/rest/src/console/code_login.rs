@@ -191,7 +191,7 @@ pub(super) async fn end(identity: &Identity, login: ProviderLogin) -> Option<Add
     if let Some(refresh) = &login.refresh {
         provider.revoke(refresh).await;
     }
-    provider.logout_url(&login.page).map(|address| Address { address })
+    provider.logout_url(&login.page, login.id.as_deref()).map(|address| Address { address })
 }
 
 #[cfg(test)]

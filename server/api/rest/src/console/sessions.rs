@@ -65,6 +65,9 @@ pub(super) struct ProviderLogin {
     access: String,
     /// The refresh token.
     pub(super) refresh: Option<String>,
+    /// The ID token, which the provider may require for a logout.
+    #[serde(default)]
+    pub(super) id: Option<String>,
     /// The address of the console.
     pub(super) page: String,
     refresh_at_ms: i64,
@@ -112,8 +115,8 @@ impl Sessions {
     pub(super) fn provider_login(&self, tokens: Tokens, page: String) -> Login {
         let delay = tokens.lifetime - REFRESH_MARGIN.min(tokens.lifetime / 3);
         let refresh_at_ms = self.now_ms().saturating_add(delay.as_millis().try_into().unwrap_or(i64::MAX));
-        let (access, refresh) = (tokens.access, tokens.refresh);
-        Login::Provider(ProviderLogin { access, refresh, page, refresh_at_ms, is_leased: false })
+        let Tokens { access, refresh, id, .. } = tokens;
+        Login::Provider(ProviderLogin { access, refresh, id, page, refresh_at_ms, is_leased: false })
     }
 
     /// Starts a session for a verified login. Returns the cookie value.
@@ -196,7 +199,7 @@ impl Sessions {
         let next = match tokens {
             Ok(mut tokens) => {
                 // Without a new refresh token, the old one stays valid.
-                tokens.refresh = tokens.refresh.or(login.refresh);
+                (tokens.refresh, tokens.id) = (tokens.refresh.or(login.refresh), tokens.id.or(login.id));
                 self.provider_login(tokens, login.page)
             }
             Err(refusal) if refusal.is_transient() => {
@@ -265,8 +268,8 @@ mod tests {
         {
             file.save().expect("a file");
         }
-        let identity =
-            Identity::start(IdentitySettings::Basic { users }, clock.clone()).expect("a users file");
+        let identity = Identity::start(IdentitySettings::Basic { users: Some(users) }, clock.clone())
+            .expect("a users file");
         Arc::new(Sessions::new(Arc::new(identity), clock, false))
     }
 

@@ -21,9 +21,9 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::header::CONNECTION;
 use http::{Method, Version};
-use tidemill_dispatch::auth::{BuiltinCaller, Client, Guard, Operation, Principal, TrustedProxies};
+use tidemill_dispatch::auth::{self, BuiltinCaller, Client, Guard, Operation, Principal, TrustedProxies};
 use tidemill_dispatch::thread_local;
-use tidemill_identity::{Refusal, RefusalKind};
+use tidemill_identity::{Refusal, RefusalKind, Requirement};
 
 use crate::HttpResponse;
 use crate::problem::Problem;
@@ -110,14 +110,24 @@ pub(crate) async fn authorize(
     next: Next,
 ) -> Response {
     let (guard, budget) = &*state;
-    let Some(guard) = guard else {
+    let route = request.extensions().get::<Arc<MatchedRoute>>();
+    let requirement = route.map_or(Requirement::Public, |it| it.operation.requirement);
+    let access = match auth::try_access(requirement, || auth::is_proxied(request.headers())) {
+        Some(decision) => decision,
+        None => Box::pin(auth::access(requirement, auth::is_proxied(request.headers()))).await,
+    };
+    if guard.is_none() && access.is_ok() {
         request.extensions_mut().insert(Principal::unrestricted());
         return body::buffer_body(budget, request, next).await;
-    };
+    }
     let is_api = is_api_path(request.uri().path());
     // The body of a refused request is not read, so the connection cannot be used again.
     let closes = request.version() == Version::HTTP_11 && !request.body().is_end_stream();
-    Box::pin(admit(guard, budget, request, next)).await.unwrap_or_else(|refusal| {
+    let response = match access {
+        Ok(()) => Box::pin(admit(guard.as_ref().expect("it is not open"), budget, request, next)).await,
+        Err(refusal) => Err(refusal),
+    };
+    response.unwrap_or_else(|refusal| {
         let (status, title) = match refusal.kind() {
             RefusalKind::Unauthenticated => (401, "Unauthorized"),
             RefusalKind::Forbidden => (403, "FORBIDDEN"),

@@ -117,7 +117,7 @@ async fn of_instance(
             models.push(File { name: format!("{key}.{extension}"), bytes: xml.into_bytes() });
         }
     }
-    let zone = state.config.zone;
+    let zone = state.config.topics.settings().current().time_zone;
     let text = state.helpers.run(Work::Records, move || test_case(&recording, models, &masks, zone)).await?;
     let text = text.map_err(|reason| Problem::new(409, "INVALID_STATE", reason.to_string()))?;
     Ok(Found(([(CONTENT_TYPE, "application/json")], text).into_response()))

@@ -12,7 +12,7 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::tenant::{Tenants, check_tenant};
 use tidemill_dispatch::variables::read_document;
 use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
-use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, Zone, budget};
+use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, budget};
 use tidemill_record::masks::{self, Masks};
 use tidemill_record::query::{GetCamundaContext, GetVariables};
 use tidemill_record::{json_to_message_pack, packed_to_json};
@@ -91,8 +91,7 @@ async fn evaluate(
         false => None,
     };
     let now_ms = thread_local::wall_ms();
-    let zone =
-        topics::time_zone_override().and_then(|it| Zone::from_setting(&it)).unwrap_or(state.config.zone);
+    let zone = state.config.topics.settings().current().time_zone;
     let environment = Environment { now_ms, zone, seed: now_ms as u64 };
     state
         .helpers

@@ -11,7 +11,6 @@ use super::{AccessError, ClaimRule, Document, UserEntry, read_users_file};
 use crate::limits::{ACCESS_ENTRY_COUNT_MAX, IDENTITY_NAME_CHARS_MAX};
 use crate::password::PasswordHash;
 use crate::role::{BuiltInRole, ROLES, built_in, is_reserved};
-use crate::tenants::DEFAULT_TENANT;
 use crate::{Caller, CallerKind, EffectivePermissions, Permission, TenantScope};
 
 /// All users, groups, roles, tenants and claim rules, with their resolved permissions.
@@ -162,12 +161,7 @@ impl Directory {
 
     /// All declared or assigned tenants, and the default tenant.
     pub fn tenants(&self) -> BTreeSet<&str> {
-        let Document { users, groups, claims, tenants, .. } = &self.file;
-        let of_users = users.values().filter_map(|user| user.tenants.as_ref());
-        let of_groups = groups.values().filter_map(|group| group.tenants.as_ref());
-        let of_claims = claims.iter().filter_map(|rule| rule.tenants.as_ref());
-        let assigned = of_users.chain(of_groups).chain(of_claims).flatten().filter(|id| *id != "*");
-        assigned.chain(tenants.keys()).map(String::as_str).chain([DEFAULT_TENANT]).collect()
+        self.file.tenant_ids()
     }
 
     /// All users, sorted by name.

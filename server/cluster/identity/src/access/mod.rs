@@ -104,9 +104,24 @@ pub struct Document {
     /// Stored in the cluster's directory, but not in users files.
     #[serde(skip)]
     pub(crate) removed: Removed,
-    /// Whether the setting `default-tenant-fallback` is off. It is not stored with the entries.
+    /// Whether the fallback to the default tenant is off. It is not stored with the entries.
     #[serde(skip)]
     pub(crate) requires_assigned_tenants: bool,
+}
+
+impl Document {
+    /// The default tenant, and those that are declared or assigned.
+    pub(crate) fn tenant_ids(&self) -> std::collections::BTreeSet<&str> {
+        let of_users = self.users.values().filter_map(|user| user.tenants.as_ref());
+        let of_groups = self.groups.values().filter_map(|group| group.tenants.as_ref());
+        let of_claims = self.claims.iter().filter_map(|rule| rule.tenants.as_ref());
+        let assigned = of_users.chain(of_groups).chain(of_claims).flatten().filter(|id| *id != "*");
+        assigned
+            .chain(self.tenants.keys())
+            .map(String::as_str)
+            .chain([crate::tenants::DEFAULT_TENANT])
+            .collect()
+    }
 }
 
 /// Deleted entries that had a tenant list. Tokens can still match them, and must not fall back to the default tenant.

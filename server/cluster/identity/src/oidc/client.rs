@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
 use oauth2::basic::{BasicErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType};
 use oauth2::{
     AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet, EndpointSet,
@@ -47,6 +50,9 @@ pub struct Endpoints {
     pub revocation_endpoint: Option<String>,
     #[serde(skip_serializing)]
     pub end_session_endpoint: Option<String>,
+    /// How clients may send their secrets.
+    #[serde(default, skip_serializing)]
+    pub token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
 /// The field that OpenID Connect adds to a token response.
@@ -63,6 +69,8 @@ pub struct Tokens {
     pub access: String,
     /// The refresh token, if the provider issued one.
     pub refresh: Option<String>,
+    /// The ID token, if the provider issued one.
+    pub id: Option<String>,
     /// Lifetime of the access token.
     pub lifetime: Duration,
 }
@@ -72,6 +80,7 @@ impl From<Response> for Tokens {
         Self {
             access: response.access_token().secret().clone(),
             refresh: response.refresh_token().map(|token| token.secret().clone()),
+            id: response.extra_fields().id_token.clone(),
             lifetime: response.expires_in().unwrap_or(LIFETIME_DEFAULT),
         }
     }
@@ -86,6 +95,9 @@ pub enum OAuthError {
     /// An OAuth error response, or an invalid response.
     #[error("{0}")]
     Rejected(String),
+    /// The provider does not accept the client's credentials.
+    #[error("{0}")]
+    Client(String),
 }
 
 impl<E: ErrorResponse> From<RequestTokenError<Self, E>> for OAuthError {
@@ -161,9 +173,16 @@ impl SyncHttpClient for HttpClient {
         let mut response = HttpResponse::default();
         if !status.is_success() {
             let code = fields.get("error").and_then(Value::as_str);
-            if code.is_none() || !status.is_client_error() {
+            let is_temporary = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT].contains(&status)
+                || matches!(code, Some("temporarily_unavailable" | "server_error"));
+            if code.is_none() || is_temporary || !status.is_client_error() {
                 let code = code.map_or(String::new(), |code| format!(": {code}"));
                 return Err(OAuthError::Unavailable(format!("{url} returned {status}{code}")));
+            }
+            if let Some(code @ ("invalid_client" | "unauthorized_client")) = code {
+                let detail = fields.get("error_description").and_then(Value::as_str);
+                let detail = detail.map_or(String::new(), |it| format!(": {it}"));
+                return Err(OAuthError::Client(format!("the provider rejected the request: {code}{detail}")));
             }
             *response.status_mut() = status;
         }
@@ -203,7 +222,7 @@ impl HttpClient {
     }
 }
 
-/// A client of one provider. It sends its credentials in the request body (`client_secret_post`).
+/// A client of one provider.
 pub struct OAuthClient {
     /// Builds requests, also for the grants that have no method here.
     pub oauth: Client,
@@ -221,6 +240,27 @@ impl OAuthClient {
             Client::<EndpointNotSet>::new(ClientId::new(id.to_owned())).set_auth_type(AuthType::RequestBody);
         let oauth = secret.iter().cloned().map(ClientSecret::new).fold(oauth, Client::set_client_secret);
         Self { oauth: oauth.set_token_uri(endpoints.token_endpoint.clone()), http, endpoints, secret }
+    }
+
+    /// Calls `send` with the ways to authenticate that the provider supports, until it accepts one. A provider may allow a
+    /// client only one of them.
+    pub fn authenticated<T>(&self, send: impl Fn(&Client) -> Result<T, OAuthError>) -> Result<T, OAuthError> {
+        self.with_each_method(|method| send(&self.oauth.clone().set_auth_type(method)))
+    }
+
+    fn with_each_method<T>(&self, send: impl Fn(AuthType) -> Result<T, OAuthError>) -> Result<T, OAuthError> {
+        let supported = self.endpoints.token_endpoint_auth_methods_supported.as_deref();
+        let allows = |name: &str| supported.is_none_or(|all| all.iter().any(|it| it == name));
+        if self.secret.is_none() || !allows("client_secret_basic") {
+            return send(AuthType::RequestBody);
+        }
+        if !allows("client_secret_post") {
+            return send(AuthType::BasicAuth);
+        }
+        match send(AuthType::RequestBody) {
+            Err(OAuthError::Client(_)) => send(AuthType::BasicAuth),
+            result => result,
+        }
     }
 
     /// The URL that starts the authorization code flow, or `None` if the provider has no valid endpoint for it.
@@ -241,38 +281,56 @@ impl OAuthClient {
         Some(url.into())
     }
 
-    /// Exchanges an authorization code. Returns the tokens and the ID token, none of them verified.
+    /// Exchanges an authorization code. The tokens are not verified.
     pub fn exchange_code(
         &self,
         code: String,
         verifier: PkceCodeVerifier,
         redirect: &str,
-    ) -> Result<(Tokens, Option<String>), OAuthError> {
-        let request = self.oauth.exchange_code(AuthorizationCode::new(code)).set_pkce_verifier(verifier);
-        let response = request.add_extra_param("redirect_uri", redirect).request(&self.http)?;
-        let id_token = response.extra_fields().id_token.clone();
-        Ok((response.into(), id_token))
+    ) -> Result<Tokens, OAuthError> {
+        self.authenticated(|oauth| {
+            let verifier = PkceCodeVerifier::new(verifier.secret().clone());
+            let request =
+                oauth.exchange_code(AuthorizationCode::new(code.clone())).set_pkce_verifier(verifier);
+            Ok(request.add_extra_param("redirect_uri", redirect).request(&self.http)?.into())
+        })
     }
 
     /// Exchanges a refresh token.
     pub fn refresh(&self, token: String) -> Result<Tokens, OAuthError> {
-        Ok(self.oauth.exchange_refresh_token(&RefreshToken::new(token)).request(&self.http)?.into())
+        let token = RefreshToken::new(token);
+        self.authenticated(|oauth| Ok(oauth.exchange_refresh_token(&token).request(&self.http)?.into()))
     }
 
     /// Revokes a refresh token if the provider supports that. `oauth2` cannot, because it refuses `http://` endpoints.
     pub fn revoke(&self, token: &str) -> Result<(), OAuthError> {
         let Some(url) = &self.endpoints.revocation_endpoint else { return Ok(()) };
-        let form =
-            [("token", token), ("token_type_hint", "refresh_token"), ("client_id", self.oauth.client_id())];
-        let form = form.into_iter().chain(self.secret.as_deref().map(|secret| ("client_secret", secret)));
-        let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
-        let request = http::Request::post(url).header("content-type", "application/x-www-form-urlencoded");
-        let (status, _) =
-            self.http.send(url, request.body(body.into_bytes())).map_err(OAuthError::Unavailable)?;
-        if status.is_success() {
-            Ok(())
-        } else {
-            Err(OAuthError::Unavailable(format!("{url} returned {status}")))
-        }
+        self.with_each_method(|method| {
+            let (id, mut request) = (self.oauth.client_id().as_str(), http::Request::post(url));
+            let mut form = form_urlencoded::Serializer::new(String::new());
+            form.extend_pairs([("token", token), ("token_type_hint", "refresh_token")]);
+            if let (AuthType::BasicAuth, Some(secret)) = (method, &self.secret) {
+                let encoded =
+                    |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
+                let credentials = STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret)));
+                request = request.header("authorization", format!("Basic {credentials}"));
+            } else {
+                form.append_pair("client_id", id)
+                    .extend_pairs(self.secret.iter().map(|it| ("client_secret", it)));
+            }
+            let request = request.header("content-type", "application/x-www-form-urlencoded");
+            match self
+                .http
+                .send(url, request.body(form.finish().into_bytes()))
+                .map_err(OAuthError::Unavailable)?
+                .0
+            {
+                status if status.is_success() => Ok(()),
+                status @ (StatusCode::UNAUTHORIZED | StatusCode::BAD_REQUEST) => {
+                    Err(OAuthError::Client(format!("{url} returned {status}")))
+                }
+                status => Err(OAuthError::Unavailable(format!("{url} returned {status}"))),
+            }
+        })
     }
 }

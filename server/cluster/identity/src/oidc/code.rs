@@ -79,9 +79,9 @@ impl CodeLogins {
         let attempt = self.0.attempt();
         let (code, verifier, redirect) = (code.to_owned(), secret.verifier(), redirect.to_owned());
         let response = self.request(move |client| client.exchange_code(code, verifier, &redirect)).await;
-        let (tokens, id_token) = response.map_err(|error| self.report(&error))?;
+        let tokens = response.map_err(|error| self.report(&error))?;
         let verify = || {
-            self.verify_id_token(id_token.as_deref(), secret).map_err(|reason| ("ID token", reason))?;
+            self.verify_id_token(tokens.id.as_deref(), secret).map_err(|reason| ("ID token", reason))?;
             let name = "access token (see --oidc-audience and --oidc-user-claim)";
             self.0.subject(&tokens.access).map(drop).map_err(|reason| (name, reason))
         };
@@ -115,7 +115,7 @@ impl CodeLogins {
     pub async fn renew(&self, refresh: &str) -> Result<Tokens, Refusal> {
         let token = refresh.to_owned();
         self.request(|client| client.refresh(token)).await.map_err(|error| match error {
-            OAuthError::Unavailable(_) => self.report(&error),
+            OAuthError::Unavailable(_) | OAuthError::Client(_) => self.report(&error),
             OAuthError::Rejected(_) => {
                 tracing::debug!(reason = loggable(&error), "a console login has expired");
                 Refusal::ExpiredToken
@@ -131,10 +131,10 @@ impl CodeLogins {
         }
     }
 
-    /// The URL at which a browser logs out before it returns to `page`. It has no ID token hint, so the provider asks
-    /// the user to confirm.
-    pub fn logout_url(&self, page: &str) -> Option<String> {
+    /// The URL at which a browser logs out before it returns to `page`.
+    pub fn logout_url(&self, page: &str, id_token: Option<&str>) -> Option<String> {
         let query = [("client_id", &*self.0.settings.console.id), ("post_logout_redirect_uri", page)];
+        let query = query.into_iter().chain(id_token.map(|it| ("id_token_hint", it)));
         Url::parse_with_params(&self.0.endpoints()?.end_session_endpoint?, query).ok().map(String::from)
     }
 

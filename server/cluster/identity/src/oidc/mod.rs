@@ -16,7 +16,7 @@ pub use code::{CodeLogins, CodeSecret};
 pub use keys::SigningKeys;
 pub use provider::{ConsoleClient, OidcError, OidcSettings, Rejected};
 
-pub(crate) use provider::Provider;
+pub(crate) use provider::{Provider, TOO_MANY_GROUPS};
 pub(crate) use token_owner::NO_USER_CLAIM;
 
 use serde_json::Value;

@@ -23,6 +23,10 @@ use super::{claim, signature, token_owner};
 use crate::CallerKind;
 use crate::limits::TOKEN_GROUP_COUNT_MAX;
 
+/// Why a token is refused whose groups must be fetched separately.
+pub(crate) const TOO_MANY_GROUPS: &str = "the provider has omitted the groups from the token, because the user has too many; \
+                                          limit the claim to the application's groups, or use application roles";
+
 /// How often the keys are refetched, so that revoked keys stop being accepted.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 /// The delay between fetches while there are no keys.
@@ -248,6 +252,12 @@ impl Provider {
         let header_type = jsonwebtoken::decode_header(token).ok().and_then(|header| header.typ);
         let (name, kind) = token_owner::identify(&self.settings, header_type.as_deref(), &claims)?;
         let groups = self.settings.groups_claim.as_ref().and_then(|name| claim(&claims, name));
+        // Without its groups, a token could also fall back to the default tenant.
+        let is_elsewhere =
+            |name: &String| claims["_claim_names"].get(name).is_some() || claims["hasgroups"] == true;
+        if groups.is_none() && self.settings.groups_claim.as_ref().is_some_and(is_elsewhere) {
+            return Err(Rejected::Invalid(TOO_MANY_GROUPS));
+        }
         let groups = match groups {
             Some(Value::String(one)) => vec![one.clone()],
             Some(Value::Array(all)) => {

@@ -180,10 +180,10 @@ impl Replicator {
     async fn synchronize(&self) -> Result<(), StoreError> {
         let poll = self.started_polls.fetch_add(1, Ordering::SeqCst) + 1;
         let pulled = self.pull().await;
-        if let Some(is_on) = self.store.has_tenant_fallback()
-            && is_on != self.sources.inputs().has_tenant_fallback
-        {
-            self.blocking(move |sources| sources.set_tenant_fallback(is_on)).await;
+        let (fallback, inputs) = (self.store.tenant_fallback(), self.sources.inputs());
+        self.store.report_users_file(inputs.file_error.or(inputs.conflict));
+        if fallback != inputs.tenant_fallback {
+            self.blocking(move |sources| sources.set_tenant_fallback(fallback)).await;
         }
         if pulled.is_ok() || !self.is_starting() || self.elapsed(self.started_ns) >= REFRESH_TIMEOUT {
             let before = self.status.send_replace(Status { poll, is_available: pulled.is_ok() });

@@ -34,8 +34,12 @@ pub(super) struct Inputs {
     file_settles_at_ns: Option<u64>,
     /// Whether the local copy is up to date.
     pub(super) is_saved: bool,
-    /// The setting `default-tenant-fallback`.
-    pub(super) has_tenant_fallback: bool,
+    /// See [`super::Store::tenant_fallback`].
+    pub(super) tenant_fallback: Option<bool>,
+    /// Why the latest version of the file could not be read.
+    pub(super) file_error: Option<String>,
+    /// Why the edits of the file cannot be merged.
+    pub(super) conflict: Option<String>,
 }
 
 impl Inputs {
@@ -112,7 +116,9 @@ impl Sources {
             import_at_ns: None,
             file_settles_at_ns: Some(0),
             is_saved: true,
-            has_tenant_fallback: true,
+            tenant_fallback: None,
+            file_error: None,
+            conflict: None,
         };
         let logins = LoginCache::new();
         let sources =
@@ -131,15 +137,20 @@ impl Sources {
 
     /// Puts new inputs into effect.
     fn publish(&self, mut inputs: Inputs) {
-        let requires_assigned_tenants = !inputs.has_tenant_fallback;
-        let build = |rows: Rows| Directory::of(Document { requires_assigned_tenants, ..document_of(&rows)? });
+        let fallback = inputs.tenant_fallback;
+        let build = |rows: Rows| {
+            let document = document_of(&rows)?;
+            let requires_assigned_tenants = !fallback.unwrap_or_else(|| document.tenant_ids().len() == 1);
+            Directory::of(Document { requires_assigned_tenants, ..document })
+        };
         let mut directory = inputs.merged().and_then(|(rows, _)| build(rows));
         let has_edits = inputs.has_edits();
         inputs.import_at_ns = inputs.file_settles_at_ns.filter(|_| has_edits && directory.is_ok());
+        inputs.conflict = None;
         if has_edits && let Err(error) = &directory {
-            tracing::error!(
-                "ignoring the edits of the users file, which conflict with the cluster's users: {error}"
-            );
+            let conflict = "ignoring the edits of the users file, which conflict with the cluster's users";
+            tracing::error!("{conflict}: {error}");
+            inputs.conflict = Some(format!("{conflict}; see the log"));
             directory = inputs.snapshot.parse().and_then(build);
         }
         match directory {
@@ -153,11 +164,11 @@ impl Sources {
         *locked(&self.inputs) = inputs;
     }
 
-    pub(crate) fn set_tenant_fallback(&self, has_tenant_fallback: bool) {
+    pub(crate) fn set_tenant_fallback(&self, tenant_fallback: Option<bool>) {
         let _updating = locked(&self.stamp);
         let inputs = self.inputs();
-        if inputs.has_tenant_fallback != has_tenant_fallback {
-            self.publish(Inputs { has_tenant_fallback, ..inputs });
+        if inputs.tenant_fallback != tenant_fallback {
+            self.publish(Inputs { tenant_fallback, ..inputs });
         }
     }
 
@@ -173,7 +184,7 @@ impl Sources {
         match read_entries(path) {
             Ok(file) => {
                 let file_settles_at_ns = Some(self.clock.monotonic_ns() + FILE_SETTLE_NS);
-                self.publish(Inputs { file, file_settles_at_ns, ..self.inputs() });
+                self.publish(Inputs { file, file_settles_at_ns, file_error: None, ..self.inputs() });
                 tracing::info!(users = self.logins.directory().file().users.len(), "reloaded the users file");
             }
             Err(error) => {
@@ -182,6 +193,11 @@ impl Sources {
                 );
                 // The last valid version may be an incomplete one from the same rewrite, so it is not committed.
                 let mut inputs = locked(&self.inputs);
+                // `/health` needs no credentials, and the error can quote the file.
+                inputs.file_error = Some(
+                    "the users file is invalid, so the previous users remain in effect; see the log"
+                        .to_owned(),
+                );
                 if inputs.file_settles_at_ns > Some(self.clock.monotonic_ns()) {
                     (inputs.file_settles_at_ns, inputs.import_at_ns) = (None, None);
                 }

@@ -52,10 +52,13 @@ pub struct Write {
 
 /// A linearizable store with compare-and-swap.
 pub trait Store: Send + Sync {
-    /// The effective value of the cluster's setting `default-tenant-fallback`, if it is known.
-    fn has_tenant_fallback(&self) -> Option<bool> {
+    /// Whether callers without a tenant get the default one; `None` if they do until the directory names another.
+    fn tenant_fallback(&self) -> Option<bool> {
         None
     }
+
+    /// Reports why the users file is not in effect, or that it is.
+    fn report_users_file(&self, _problem: Option<String>) {}
 
     /// Reads the rows that were written at revision `from` or later.
     fn read(&self, from: i64) -> StoreFuture<'_, Page>;

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fs, io};
 
-use tidemill_cluster::{ClusterView, HistorySettings, Topic};
+use tidemill_cluster::{ClusterSettings, ClusterView, Topic};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_journal::{JournalHandle, LogHold};
@@ -62,7 +62,7 @@ struct State {
     is_dirty: bool,
     /// The files and the masks of the last check.
     files: HashSet<FileId>,
-    settings: Option<Arc<HistorySettings>>,
+    settings: Option<Arc<ClusterSettings>>,
 }
 
 pub struct Cleaner {
@@ -84,8 +84,8 @@ impl Cleaner {
     }
 
     /// The settings, if they have masks.
-    fn masks(&self) -> Option<Arc<HistorySettings>> {
-        Some(self.view.settings().history()).filter(|it| !it.is_pending && it.has_masks())
+    fn masks(&self) -> Option<Arc<ClusterSettings>> {
+        Some(self.view.settings().current()).filter(|it| !it.is_pending && it.has_masks())
     }
 
     /// Retains the log that a cursor has yet to read, if this broker has it.
@@ -143,7 +143,7 @@ impl Cleaner {
     /// Applies the current masks, and all erasures that were committed in a topic before the call. Returns `false` if it
     /// needs more time. The caller must hold [`Self::exclude`].
     pub fn catch_up(&self, broker: &Broker, topic: &Topic, end_ns: u64) -> Result<bool, Failure> {
-        self.view.wait_for_history_settings().ok_or_else(|| Failure::from(HistorySettings::PENDING))?;
+        self.view.wait_for_settings().ok_or_else(|| Failure::from(ClusterSettings::PENDING))?;
         let clean = || self.clean(&broker.dead_letters).map_err(unusable);
         clean()?;
         for partition in self.partitions().into_iter().filter(|partition| topic.contains(*partition)) {
@@ -250,7 +250,7 @@ impl Cleaner {
         &self,
         store: &DeadLetterStore,
         file: &DeadLetterFile,
-        (erased, settings): (&Erased, Option<&HistorySettings>),
+        (erased, settings): (&Erased, Option<&ClusterSettings>),
         known: &HashSet<FileId>,
     ) -> io::Result<()> {
         let is_known = known.contains(&file_id(&fs::metadata(&file.path)?));

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashSet};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
-use tidemill_cluster::HistorySettings;
+use tidemill_cluster::ClusterSettings;
 use tidemill_core::ids::PartitionId;
 use tidemill_record::masks::{self, MASKED_VALUE, Masks, Shown, replace_member};
 use tidemill_record::{KEY_PARTITION_SHIFT, ValueType};
@@ -104,7 +104,7 @@ pub struct Rules<'a> {
     /// The positions of commands that have caused erased records. See [`Letter::erased_command`].
     pub commands: &'a HashSet<i64>,
     /// `None` if no mask applies.
-    pub settings: Option<&'a HistorySettings>,
+    pub settings: Option<&'a ClusterSettings>,
 }
 
 impl<'a> Letter<'a> {

@@ -70,19 +70,27 @@ impl Tls {
     }
 }
 
+/// The setting `tls`.
+pub enum Transport {
+    Tls(Tls),
+    Clear,
+    /// Clear text, but no secret leaves the machine.
+    Unspecified,
+}
+
 /// Opens authenticated connections to the brokers of one cluster.
 pub struct Connector {
     servers: Vec<Address>,
     /// The bootstrap servers and some brokers from the last metadata. The one that responded last comes first.
     known: Mutex<Vec<Address>>,
-    tls: Option<Tls>,
+    transport: Transport,
     login: Option<Login>,
     pub clock: Clock,
 }
 
 impl Connector {
-    pub fn new(servers: Vec<Address>, tls: Option<Tls>, login: Option<Login>, clock: Clock) -> Self {
-        Self { known: Mutex::new(servers.clone()), servers, tls, login, clock }
+    pub fn new(servers: Vec<Address>, transport: Transport, login: Option<Login>, clock: Clock) -> Self {
+        Self { known: Mutex::new(servers.clone()), servers, transport, login, clock }
     }
 
     /// Remembers the brokers of the cluster, for the time when no bootstrap server is running.
@@ -111,8 +119,17 @@ impl Connector {
 
     pub(crate) fn connect(&self, address: &Address) -> Result<Connection, Failure> {
         let connect = || -> Result<_, Failure> {
-            let tls = self.tls.as_ref().map(|tls| tls.session(&address.host)).transpose()?;
             let stream = open_stream(address).map_err(Failure::of)?;
+            let is_local = stream.peer_addr().is_ok_and(|it| it.ip().to_canonical().is_loopback());
+            let tls = match &self.transport {
+                Transport::Tls(tls) => Some(tls.session(&address.host)?),
+                Transport::Unspecified
+                    if !is_local && self.login.as_ref().is_some_and(Login::sends_secret) =>
+                {
+                    return Err("the credentials would be sent in clear text; set tls = true, or allow that with tls = false".into());
+                }
+                Transport::Unspecified | Transport::Clear => None,
+            };
             let mut socket = Socket { stream, clock: self.clock.clone(), deadline_ns: 0 };
             socket.set_timeout(CONNECT_TIMEOUT);
             let mut connection =

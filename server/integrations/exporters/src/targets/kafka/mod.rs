@@ -23,7 +23,7 @@ use tidemill_core::time::Clock;
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
-use self::connection::{Connector, Tls, parse_servers};
+use self::connection::{Connector, Tls, Transport, parse_servers};
 use self::oauth::{Bearer, TokenSource};
 use self::producer::Producer;
 use self::sasl::{Login, Mechanism};
@@ -169,7 +169,7 @@ impl Options {
         }
     }
 
-    fn tls(&self, access: &Access) -> Result<Option<Tls>, String> {
+    fn tls(&self, access: &Access) -> Result<Transport, String> {
         let read = |path: &PathBuf| access.secret(&SecretSource::File(path.clone()));
         let identity = match (&self.cert_file, &self.key_file) {
             (Some(certificate), Some(key)) => Some((read(certificate)?, read(key)?)),
@@ -179,8 +179,9 @@ impl Options {
         let ca_file = self.ca_file.as_deref().map(|path| access.path(path)).transpose()?;
         match (self.tls, ca_file.is_some() || identity.is_some()) {
             (Some(false), true) => Err("ca-file, cert-file and key-file require tls = true".to_owned()),
-            (Some(false) | None, false) => Ok(None),
-            _ => Ok(Some(Tls { ca_file, identity })),
+            (Some(false), false) => Ok(Transport::Clear),
+            (None, false) => Ok(Transport::Unspecified),
+            _ => Ok(Transport::Tls(Tls { ca_file, identity })),
         }
     }
 

@@ -47,6 +47,13 @@ pub enum Login {
     Bearer(Bearer),
 }
 
+impl Login {
+    /// Whether the server receives the secret itself. SCRAM only proves it.
+    pub fn sends_secret(&self) -> bool {
+        matches!(self, Self::Bearer(_) | Self::Password { mechanism: Mechanism { scram: None, .. }, .. })
+    }
+}
+
 fn handshake(connection: &mut Connection, mechanism: &'static str) -> Result<(), Failure> {
     let response = connection.exchange(&SaslHandshakeRequest::default().with_mechanism(mechanism.into()))?;
     let error = ResponseError::try_from_code(response.error_code);

@@ -1,4 +1,6 @@
-//! `tidemill init`: writes a configuration file that explains every setting of a broker.
+//! `tidemill init`: writes a configuration file that explains every setting of a broker, or all files of a cluster.
+
+mod cluster;
 
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -9,6 +11,7 @@ use clap::{Arg, Args, Command};
 use tidemill_broker::config::Settings;
 use toml::{Table, Value};
 
+use super::cluster::certificates::{Hosts, parse_host};
 use super::help::split_default;
 use super::{CliError, output};
 
@@ -22,37 +25,45 @@ const HEAD: &str = "\
 # Command-line options and environment variables such as TIDEMILL_DATA_DIR override this file.
 ";
 
+const BASE_DIR: &str =
+    "Relative paths in this file start at this directory, which is relative to the file itself";
+
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// File to write, or `-` for standard output
-    #[arg(default_value = "tidemill.toml", value_name = "FILE")]
-    file: PathBuf,
+    /// File to write, or `-` for standard output. With --brokers, the directory to create [default: tidemill.toml, or
+    /// tidemill-cluster]
+    #[arg(value_name = "PATH")]
+    path: Option<PathBuf>,
     /// Overwrite the file if it exists
-    #[arg(long)]
+    #[arg(long, conflicts_with = "brokers")]
     force: bool,
+    /// Write all files of a production cluster on these hosts: each broker's configuration and certificate, the passwords of an
+    /// administrator and a worker, and the key of the backups. It needs --backup-store
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = parse_host)]
+    brokers: Vec<String>,
+    /// With --brokers, further names at which clients reach any broker, such as that of a load balancer
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = parse_host, requires = "brokers")]
+    names: Vec<String>,
     #[command(flatten)]
     settings: Settings,
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let set = table_of(&arguments.settings.clone().with_file().map_err(CliError::other)?)?;
-    let mut text = render(&set);
-    for table in set.into_iter().filter(|(_, value)| value.as_table().is_some_and(|table| !table.is_empty()))
-    {
-        text += &format!("\n{}", Table::from_iter([table]));
+pub fn run(Arguments { path, force, brokers, names, settings }: &Arguments) -> Result<(), CliError> {
+    let settings = settings.clone().with_file().map_err(CliError::other)?;
+    if !brokers.is_empty() {
+        let hosts = Hosts { brokers: brokers.clone(), names: names.clone() };
+        return cluster::run(path.as_deref().unwrap_or(Path::new("tidemill-cluster")), &hosts, &settings);
     }
-    let settings: Settings = toml::from_str(&text).map_err(CliError::other)?;
-    settings.resolve().map_err(CliError::other)?;
-    if arguments.file == Path::new("-") {
+    let (file, text) = (path.as_deref().unwrap_or(Path::new("tidemill.toml")), checked_text(&settings)?);
+    if file == Path::new("-") {
         output::line(text.trim_end());
         return Ok(());
     }
-    let path = arguments.file.display();
-    let mut options = OpenOptions::new();
-    let options = options.write(true).create(true).create_new(!arguments.force).truncate(true);
-    let written = options.open(&arguments.file).and_then(|mut file| file.write_all(text.as_bytes()));
+    let (path, mut options) = (file.display(), OpenOptions::new());
+    let options = options.write(true).create(true).create_new(!force).truncate(true);
+    let written = options.open(file).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => {
             CliError::Other(format!("{path} already exists; use --force to overwrite it"))
@@ -61,6 +72,18 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     })?;
     output::note(&format!("wrote {path}; start a broker with `tidemill start --config {path}`"));
     Ok(())
+}
+
+/// The configuration file for valid settings.
+fn checked_text(settings: &Settings) -> Result<String, CliError> {
+    let set = table_of(settings)?;
+    let mut text = render(&set);
+    for table in set.into_iter().filter(|(_, value)| value.as_table().is_some_and(|table| !table.is_empty()))
+    {
+        text += &format!("\n{}", Table::from_iter([table]));
+    }
+    let settings: Settings = toml::from_str(&text).map_err(CliError::other)?;
+    settings.resolve().map(|_| text).map_err(CliError::other)
 }
 
 fn table_of(settings: &Settings) -> Result<Table, CliError> {
@@ -85,7 +108,8 @@ fn render(set: &Table) -> String {
         // Writing to a string cannot fail.
         let _ = write!(parts[at].1, "\n{}{line}\n", explained(&help(argument)));
     }
-    parts.into_iter().fold(HEAD.to_owned(), |file, (heading, part)| {
+    let base = set.get("base-dir").map(|value| format!("\n{}base-dir = {value}\n", explained(BASE_DIR)));
+    parts.into_iter().fold(HEAD.to_owned() + &base.unwrap_or_default(), |file, (heading, part)| {
         let rule = "-".repeat(WIDTH.saturating_sub(heading.len() + 4));
         format!("{file}\n# {heading} {rule}\n{part}")
     })

@@ -1,0 +1,46 @@
+//! Keeps a broker from serving clients with less protection than its cluster requires.
+
+use http::HeaderMap;
+use http::header::{FORWARDED, HeaderName};
+use tidemill_cluster::{Access, ClusterSettings};
+use tidemill_identity::{Permission, Refusal, Requirement};
+
+use crate::thread_local;
+
+const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+
+/// Whether a proxy says that it has forwarded a request.
+pub fn is_proxied(headers: &HeaderMap) -> bool {
+    headers.keys().any(|name| *name == FORWARDED_FOR || *name == FORWARDED || *name == REAL_IP)
+}
+
+/// The decision about a request; `None` while the broker waits for its cluster's settings.
+pub fn try_access(
+    requirement: Requirement,
+    is_proxied: impl FnOnce() -> bool,
+) -> Option<Result<(), Refusal>> {
+    match thread_local::with(|requests| requests.settings().access()) {
+        Access::Allowed => Some(Ok(())),
+        _ if requirement == Requirement::Public => Some(Ok(())),
+        Access::Local => Some(if is_proxied() { Err(Refusal::Proxied) } else { Ok(()) }),
+        // These requests describe the broker, and end before it can join a cluster.
+        Access::NoCluster if requirement.permission() == Some(Permission::SystemRead) => Some(Ok(())),
+        Access::NoCluster | Access::Unknown => None,
+        Access::Outdated => Some(Err(Refusal::Unprotected(Access::OUTDATED))),
+    }
+}
+
+/// Like [`try_access`], but waits for the settings.
+///
+/// # Errors
+/// The request must not be served.
+pub async fn access(requirement: Requirement, is_proxied: bool) -> Result<(), Refusal> {
+    for _ in 0..ClusterSettings::POLL_COUNT_MAX {
+        if let Some(decision) = try_access(requirement, || is_proxied) {
+            return decision;
+        }
+        tokio::time::sleep(ClusterSettings::POLL_INTERVAL).await;
+    }
+    Err(Refusal::Unprotected(ClusterSettings::PENDING))
+}
