@@ -93,7 +93,7 @@ def sign_out():
     with ThreadPoolExecutor() as pool:
         poll = pool.submit(browser.post, "jobs/activation", {"type": "a", "timeout": 1, "maxJobsToActivate": 1, "requestTimeout": 25_000}, 401)
         broker.wait_for_requests(1)
-        browser.call("DELETE", "/console/session")
+        browser.call("POST", "/console/logout")
         contains(poll.result()["detail"], "session has ended")
 
 

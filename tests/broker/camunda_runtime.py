@@ -20,7 +20,7 @@ REVERSE = "tests:reverse:1"
 RESULT = {"resultExpression": "={out: reversed}"}
 suite = Suite("camunda_runtime")
 users = {"root": "--role admin", "connectors": " ".join(re.findall(r"--role \w+", PAGE))}
-broker = Broker(flags=connectors(), users=users, environment={"SECRET_IN_BROKER": "of the broker"})
+broker = Broker(flags=connectors(), users=users, environment={"TIDEMILL_SECRET_IN_BROKER": "of the broker"})
 models, log = Tasks(broker, "root"), broker.directory / "runtime.log"
 
 

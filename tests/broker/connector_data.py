@@ -46,7 +46,7 @@ webhook_address = free_address()
 @functools.cache
 def tasks():
     flags = ["--connectors", "rest,webhook", "--connector-allow", "loopback", "--webhook-addr", webhook_address]
-    secrets = {"SECRET_USER": USER, "SECRET_PASSWORD": PASSWORD, "SECRET_ACCOUNT": ACCOUNT, "SECRET_STAGE": "prod"}
+    secrets = {"TIDEMILL_SECRET_USER": USER, "TIDEMILL_SECRET_PASSWORD": PASSWORD, "TIDEMILL_SECRET_ACCOUNT": ACCOUNT, "TIDEMILL_SECRET_STAGE": "prod"}
     return Tasks(stack.enter_context(Broker(flags=flags, environment=secrets)))
 
 

@@ -261,7 +261,7 @@ def console(world):
     expect(fetch("GET", "v2/topology")["clusterSize"] == 1, "the session does not count")
     # Who is logged in at the provider is not asked again.
     expect('id="console"' in person.open(leave(), timeout=TIMEOUT_SECONDS).read().decode(), "a name is asked for again")
-    address = fetch("DELETE", "console/session")["address"]
+    address = fetch("POST", "console/logout")["address"]
     expect('id="console"' in world.provider.confirm(address, person), "the provider did not lead back to the console")
     expect(fetch("GET", "console/session")["name"] is None, "the session is still there")
     asked = person.open(leave(), timeout=TIMEOUT_SECONDS).read().decode()

@@ -469,7 +469,7 @@ def in_one_broker(words):
     flags = connectors("loopback", "--connector-concurrency", "16", "--connector-host-concurrency", "4",
                        "--connector-response-bytes", "2M")
     if checks:
-        with Broker(flags=flags, environment={"SECRET_TOKEN": TOKEN, "SECRET_QUERY": "?key="}) as broker:
+        with Broker(flags=flags, environment={"TIDEMILL_SECRET_TOKEN": TOKEN, "TIDEMILL_SECRET_QUERY": "?key="}) as broker:
             for title, function in checks:
                 suite.one(title, function, Tasks(broker))
 
@@ -494,7 +494,7 @@ def destinations():
 def containment():
     mock = Mock(lambda request: (404 if "hooks" in request.path else 200, [], f"Cannot GET {request.path}".encode()))
     moved = Mock(lambda _: (307, [("Location", mock.url)], b""))
-    secrets = {"SECRET_BASE": mock.url, "SECRET_API": f"{mock.url}/api/", "SECRET_HOOK": f"{mock.url}/hooks/t0ken?key=k3y"}
+    secrets = {"TIDEMILL_SECRET_BASE": mock.url, "TIDEMILL_SECRET_API": f"{mock.url}/api/", "TIDEMILL_SECRET_HOOK": f"{mock.url}/hooks/t0ken?key=k3y"}
     with Broker(partitions=1, flags=connectors("loopback,listed.test"), environment=secrets) as broker:
         tasks = Tasks(broker)
         cleaned = {"url": f'="{mock.url}/" + replace(id, "#", "")'}

@@ -75,7 +75,7 @@ class Setup:
             *("--backup-store", f"file://{self.directory}/backups", "--backup-log"),
             *("--connectors", "rest,webhook", "--connector-allow", "loopback", "--webhook-addr", self.webhooks),
         ]
-        self.broker.environment = {"SECRET_MY_VARIABLE": FROM_VARIABLE, "SECRET_acme__OWN": OF_TENANT}
+        self.broker.environment = {"TIDEMILL_SECRET_MY_VARIABLE": FROM_VARIABLE, "TIDEMILL_SECRET_acme__OWN": OF_TENANT}
         self.models, self.acme = Models(self.broker), Models(self.broker)
         self.acme.headers = {"tidemill-topic": "acme"}
 
@@ -147,7 +147,7 @@ def missing():
         models.start(intact)
     same([job["variables"]["key"] for job in setup.activate("late", withLease=True)], [FROM_FILE] * 3)
     incident = setup.incident_of(instance)
-    contains(incident["errorMessage"], "'LATE'", "'key'", "SECRET_LATE")
+    contains(incident["errorMessage"], "'LATE'", "'key'", "TIDEMILL_SECRET_LATE")
     expect(setup.broker.metric("tidemill_gateway_secret_failures_total") > 0, "the failure was not counted")
     (setup.secrets / "LATE").write_text(f"{MARKER}-1")
     setup.broker.run("resolve", incident["incidentKey"])

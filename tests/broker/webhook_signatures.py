@@ -30,7 +30,7 @@ address = free_address()
 @functools.cache
 def broker():
     flags = ["--connectors", "webhook", "--webhook-addr", address]
-    return stack.enter_context(Broker(flags=flags, environment={"SECRET_KEY": SECRET}))
+    return stack.enter_context(Broker(flags=flags, environment={"TIDEMILL_SECRET_KEY": SECRET}))
 
 
 def deploy(context, scheme, status=200, **more):

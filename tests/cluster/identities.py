@@ -96,7 +96,7 @@ def revocations(cluster):
     first, second = sign_in(b, "ann", "planted first"), sign_in(c, "ann", "planted first")
     for login in (first, second, basic("ann", "planted first")):
         await_status(brokers, login, 200)
-    client(a, first).call("DELETE", "/console/session")
+    client(a, first).call("POST", "/console/logout")
     logout = await_status(brokers, first, 401)
     await_status(brokers, second, 200)
 
@@ -271,7 +271,7 @@ def outage(cluster):
         await_status([restarted], sign_in(restarted, "rescue", "let me in"), 200)
         expect(refused.result().status == 503, refused.result())
     await_status([running], session, 200)
-    expect(client(running, session).request("DELETE", "/console/session").status == 202, "the logout is not reported as pending")
+    expect(client(running, session).request("POST", "/console/logout").status == 202, "the logout is not reported as pending")
     await_status([running], session, 401)
 
     leader.start()

@@ -162,7 +162,7 @@ def check(action_count, chance):
     ledger = Ledger()
     services = [Service(name, ledger) for name in ("bank1", "bank2", "mail", "other")]
     flags = connectors("loopback", "--connector-host-concurrency", HOST_CONCURRENCY)
-    with Cluster(flags=flags, environment={"SECRET_BANK": f"http://{services[1].address}"}) as cluster:
+    with Cluster(flags=flags, environment={"TIDEMILL_SECRET_BANK": f"http://{services[1].address}"}) as cluster:
         first, run = cluster.brokers[0], Run(cluster, ledger, services, chance)
         first.run("topic", "create", "second", "--partitions", 2)
         cluster.wait_until_healthy()

@@ -1,5 +1,7 @@
 """A broker process with its own ports, data directory and log."""
 
+import contextlib
+import itertools
 import json
 import os
 import signal
@@ -60,6 +62,8 @@ class Broker(Api):
         self.partitions, self.flags = partitions, [*flags, *([] if io == "auto" else ["--io", io])]
         self.binary, self.client_binary = binary, TIDEMILL
         self.subcommand, self.prefix, self.starts_on_entry = subcommand, prefix, start
+        # A new broker waits until the directory of its backup store exists.
+        self.creates_store = True
         self.environment, self.popen = dict(environment or {}), dict(popen or {})
         # A `Cluster` sets these. `membership` maps the cluster flags to their values.
         self.node = 0
@@ -116,6 +120,15 @@ class Broker(Api):
         expect(not self.is_running(), f"broker {self.node} is already running")
         # Release 0.1 would reject the flag --rest-addr.
         environment = inherited_environment() | {"TIDEMILL_REST_ADDR": self.rest} | self.environment
+        flags = [str(it) for it in self.flags]
+        for flag, value in itertools.pairwise(flags):
+            if self.creates_store and flag == "--backup-store" and value.startswith("file://") and not (self.data_dir / "tidemill.toml").exists():
+                with contextlib.suppress(OSError):
+                    Path(value.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
+        if not self.http.startswith(("127.", "localhost", "[::1]")):
+            # The network is the test's own.
+            choices = {"TIDEMILL_AUTH": "none", "TIDEMILL_TLS": "--tls-cert" in flags, "TIDEMILL_PEER_TLS": "--peer-tls-cert" in flags}
+            environment = {name: str(value).lower() for name, value in choices.items()} | environment
         if launchers.KIND:
             if self.prefix or self.popen or self.binary != TIDEMILL:
                 raise Skipped(f"the launcher `{launchers.KIND}` cannot apply a prefix, process options or another binary")

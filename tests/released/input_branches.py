@@ -23,7 +23,7 @@ def record():
 
 
 def check():
-    broker = Broker(partitions=1, environment={"SECRET_KEY": "value"})
+    broker = Broker(partitions=1, environment={"TIDEMILL_SECRETS_ENV_PREFIX": "SECRET_", "SECRET_KEY": "value"})
     unpack(ARCHIVE, broker.data_dir.parent)
     with broker:
         jobs = broker.activate("work", 4)

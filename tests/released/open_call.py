@@ -11,7 +11,7 @@ ARCHIVE = "0.3-call"
 
 def with_service(status):
     mock = Mock(lambda _: (status, [], {}))
-    return mock, Broker(partitions=1, flags=connectors(), environment={"SECRET_URL": mock.url})
+    return mock, Broker(partitions=1, flags=connectors(), environment={"TIDEMILL_SECRETS_ENV_PREFIX": "SECRET_", "SECRET_URL": mock.url})
 
 
 def record():

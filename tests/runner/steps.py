@@ -244,6 +244,9 @@ def broker_suites() -> Iterator[Step]:
     yield slow(suite("cluster/service-limits-long", "cluster.service_limits", "--actions", "100", cores=0.8))
     yield slow(suite("cluster/job-limits-long", "cluster.job_limits", "--kills", "50", cores=0.6))
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
+    yield suite("cluster/security", "cluster.security")
+    clients = ["install/client-rest_python", "install/client-rest_java"]
+    yield suite("cluster/production", "cluster.production", after=clients, needs=["root", "ip"])
     yield suite("cluster/history-settings", "cluster.history_settings", cores=0.3)
     yield suite("cluster/orchestration", "cluster.orchestration", cores=0.3)
     yield suite("cluster/self-checks", "cluster.self_checks", needs=["openssl"], cores=0.3)

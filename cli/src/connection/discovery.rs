@@ -173,7 +173,7 @@ mod tests {
         for (given, expected) in
             [("https://a.example", "https://a.example:9600"), ("[::1]:7", "http://[::1]:9600")]
         {
-            assert_eq!(with_port(&BrokerAddress::parse_grpc(given).unwrap(), HTTP_PORT).url(), expected);
+            assert_eq!(BrokerAddress::parse_grpc(given).unwrap().with_port(HTTP_PORT).url(), expected);
         }
     }
 }

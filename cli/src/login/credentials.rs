@@ -237,12 +237,15 @@ mod tests {
     fn incomplete_credentials_are_rejected() {
         let text = |text: &str| Some(Secret(text.to_owned()));
         let user = Some("ann".to_owned());
+        let [local, remote, chosen] =
+            ["localhost", "192.0.2.1", "http://192.0.2.1"].map(|it| BrokerAddress::parse_grpc(it).unwrap());
         let complete = Login { user: user.clone(), password: text("a:b"), ..Login::default() };
-        assert_eq!(complete.fixed(), Ok(Some("Basic YW5uOmE6Yg==".to_owned())));
-        assert_eq!(Login::default().fixed(), Ok(None));
-        assert!(Login { user, ..Login::default() }.fixed().unwrap_err().contains("TIDEMILL_PASSWORD"));
+        assert_eq!(complete.fixed(&local), Ok(Some("Basic YW5uOmE6Yg==".to_owned())));
+        assert!(complete.fixed(&remote).unwrap_err().contains("http://") && complete.fixed(&chosen).is_ok());
+        assert_eq!(Login::default().fixed(&local), Ok(None));
+        assert!(Login { user, ..Login::default() }.fixed(&local).unwrap_err().contains("TIDEMILL_PASSWORD"));
         let token = Login { token: text("abc\n"), ..complete };
-        assert_eq!(token.fixed(), Ok(Some("Bearer abc".to_owned())));
+        assert_eq!(token.fixed(&local), Ok(Some("Bearer abc".to_owned())));
         assert!(!format!("{token:?}").contains("abc"));
     }
 

@@ -209,11 +209,11 @@ async fn tokens_are_renewed_while_somebody_looks_and_given_back_in_the_end() {
     *status.lock().unwrap() = 503;
     assert_eq!(it.browser.get("/v2/topology").await.0, 200, "a provider that is away ends nothing");
     let (head, body) =
-        it.browser.exchange("DELETE", "/console/session", &it.browser.authority, &Value::Null).await;
+        it.browser.exchange("POST", "/console/logout", &it.browser.authority, &Value::Null).await;
     assert!(head.starts_with("HTTP/1.1 200") && head.contains("Max-Age=0"), "{head}");
     let page = format!("http%3A%2F%2F{}%2F", it.browser.authority.replace(':', "%3A"));
     let expected = format!("{}/logout?client_id=tidemill&post_logout_redirect_uri={page}", it.issuer.address);
-    assert_eq!(body, json!({ "address": expected }).to_string());
+    assert!(body.starts_with(&format!(r#"{{"address":"{expected}&id_token_hint=ey"#)), "{body}");
     let (path, form) = forms.lock().unwrap().last().cloned().unwrap();
     assert_eq!((path.as_str(), form["token"].as_str()), ("/revoke", "3"));
     assert_eq!(it.browser.get("/v2/topology").await.0, 401);

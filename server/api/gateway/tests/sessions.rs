@@ -107,8 +107,7 @@ async fn a_cookie_is_as_good_as_its_login() {
     forged.cookie.replace_range(at..=at, other);
     assert_eq!(forged.get("/v2/topology").await.0, 401);
 
-    let (status, _, cookie) =
-        browser.send("DELETE", "/console/session", &browser.authority, &Value::Null).await;
+    let (status, _, cookie) = browser.send("POST", "/console/logout", &browser.authority, &Value::Null).await;
     assert!(status == 204 && cookie.is_some_and(|cookie| cookie.ends_with("Max-Age=0")));
     assert_eq!(browser.get("/v2/topology").await.0, 401, "the broker has forgotten it as well");
 }

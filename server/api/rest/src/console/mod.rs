@@ -40,7 +40,7 @@ pub(crate) fn routes(routes: &mut Routes, has_auth: bool, is_clock_controlled: b
     }
     if has_auth {
         routes.add_undocumented("POST /console/session", Public, login::log_in, "Log in");
-        routes.add_undocumented("DELETE /console/session", Public, login::log_out, "Log out");
+        routes.add_undocumented("POST /console/logout", Public, login::log_out, "Log out");
         routes.add_undocumented(
             "POST /console/login",
             Public,

@@ -130,7 +130,7 @@ export async function logInAtProvider(isBeside: boolean): Promise<Refused | unde
 }
 
 export async function logOut(): Promise<void> {
-  const response = await request("DELETE");
+  const response = await request("POST", {}, "console/logout");
   dropDrafts(lastName.value);
   if (response.status === 200) {
     // The provider has a login of its own, which ends there.

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-BOOBAKQS.js";import"./part-chunk-VCJO5BWJ.js";import"./part-chunk-POONE4UV.js";import"./part-chunk-XI3MVHRI.js";import"./part-chunk-MZB6Y4AH.js";import"./part-chunk-6NZHCYDF.js";import"./part-chunk-ZJKDPUK4.js";export{b as Decisions,a as Evaluations};

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./part-chunk-2IMINPSX.js";import"./part-chunk-6NZHCYDF.js";import"./part-chunk-ZJKDPUK4.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

@@ -1,1 +1,0 @@
-import{b as a,c as b}from"./part-chunk-F6SPNQWW.js";import"./part-chunk-JNFGAZZB.js";import"./part-chunk-5TJRAKKS.js";import"./part-chunk-XI3MVHRI.js";import"./part-chunk-MZB6Y4AH.js";import"./part-chunk-2KJEY5LN.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-6NZHCYDF.js";import"./part-chunk-ZJKDPUK4.js";export{a as JobRows,b as Jobs};

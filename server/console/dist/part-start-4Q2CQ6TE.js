@@ -1,1 +1,0 @@
-import{a}from"./part-chunk-QF3LEDT2.js";import"./part-chunk-5DNR6QD3.js";import"./part-chunk-5E4VNISX.js";import"./part-chunk-OVIOYW3Q.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-5TJRAKKS.js";import"./part-chunk-MZB6Y4AH.js";import"./part-chunk-6NZHCYDF.js";import"./part-chunk-ZJKDPUK4.js";export{a as StartEditor};
