@@ -15,8 +15,9 @@ partitions: 3
 # cluster that was resized.
 pods: null
 
-# The variables of the job that resizes the cluster. With authentication, give it an administrator's TIDEMILL_USER and
-# TIDEMILL_PASSWORD, or TIDEMILL_TOKEN. With a private CA, set TIDEMILL_CA to /etc/tidemill/tls/ca.crt.
+# The variables of the job that resizes the cluster. It uses the generated administrator and CA. With your own users, give it
+# an administrator's TIDEMILL_USER and TIDEMILL_PASSWORD, or TIDEMILL_TOKEN. With your own private CA, set TIDEMILL_CA to
+# /etc/tidemill/tls/ca.crt.
 resizeJob:
   env: []
   envFrom: []
@@ -37,6 +38,7 @@ restore:
 # Additional broker settings, using the keys of the broker's configuration file. They are stored in a ConfigMap, so
 # refer to credentials by file or environment variable.
 settings: {}
+#  backup-store: s3://backups/prod
 #  history-days: 90
 #  time-zone: Europe/Berlin
 #  sinks:
@@ -84,7 +86,7 @@ connectors:
   resources:
     requests: {cpu: 250m, memory: 256Mi}
     limits: {memory: 1Gi}
-  # If authentication is enabled, provide credentials here, such as TIDEMILL_USER and TIDEMILL_PASSWORD.
+  # Unless the chart generates the users, provide credentials here, such as TIDEMILL_USER and TIDEMILL_PASSWORD.
   env: []
   envFrom: []
   # The remaining values work like the brokers' values of the same name.
@@ -99,12 +101,13 @@ connectors:
   nodeSelector: {}
   tolerations: []
 
-# Each Ingress needs its own host. `tlsSecret` is the name of a secret with the certificate for that host.
+# Each Ingress needs its own host. `tlsSecret` is the name of a secret with the certificate for that host. The two APIs need
+# it, unless `externalTls` states that TLS is configured in another way, such as an annotation.
 ingress:
   # The console and the REST API.
-  http: {enabled: false, host: "", className: "", tlsSecret: "", annotations: {}}
+  http: {enabled: false, host: "", className: "", tlsSecret: "", externalTls: false, annotations: {}}
   # The gRPC API. Most controllers need an annotation that selects gRPC for the backend.
-  grpc: {enabled: false, host: "", className: "", tlsSecret: "", annotations: {}}
+  grpc: {enabled: false, host: "", className: "", tlsSecret: "", externalTls: false, annotations: {}}
   # Requires `webhooks.enabled`.
   webhooks: {enabled: false, host: "", className: "", tlsSecret: "", annotations: {}}
 
@@ -122,31 +125,41 @@ extraVolumes: []
 extraVolumeMounts: []
 #  - {name: backups, mountPath: /mnt/backups}
 
+# An installation generates each of the next four secrets that you do not name. Upgrades keep them, and so does `helm uninstall`.
+# A tool that only renders the chart, such as Argo CD, cannot read them again, so it must name its own.
+
 # TLS for clients: the name of a secret of type kubernetes.io/tls. The certificate must cover the host name that clients
 # use. It must also cover *.NAME-brokers.NAMESPACE.svc, where NAME is the name of the service, because the job that
-# resizes the cluster connects to that name.
+# resizes the cluster connects to that name. To do without TLS, set settings.tls to false.
 tls:
   secret: ""
 
 # TLS between brokers: the name of a secret with the keys tls.crt, tls.key and ca.crt. The certificate must cover
-# *.peers.tidemill.
+# *.peers.tidemill. To let anyone who reaches the peer port read and change all data, set settings.peer-tls to false.
 peerTls:
   secret: ""
-  # Without a secret, a new installation generates its own certificate, and upgrades keep it. Tools that only render the
-  # chart, such as Argo CD, would generate another one each time, so they must set `secret`.
+  # Without a secret, false has the same effect as settings.peer-tls=false.
   generate: true
 
-# Authentication: the name of a secret whose users.toml key contains a users file (see `tidemill user add`). This enables
-# password authentication. If `settings` has an oidc-issuer, users authenticate there and the file only assigns roles.
+# Authentication: the name of a secret whose users.toml key contains a users file (see `tidemill user add`). If `settings` has
+# an oidc-issuer, users authenticate there, the file only assigns roles, and none is generated. To give everyone full access
+# without TLS, set settings.auth to none.
 users:
   secret: ""
+
+# Backups: the name of a secret whose backup.key key contains a key from `tidemill backup new-key`. With this key or the
+# generated one, settings.backup-store also enables the log archive, hourly backups and a retention of seven days.
+backupKey:
+  secret: ""
+  # A key is generated only for a new cluster. Set this to false to store backups without encryption.
+  generate: true
 
 # Additional environment variables for the brokers.
 env: []
 # Secrets and ConfigMaps whose keys become environment variables of the brokers.
 envFrom: []
 #  - secretRef: {name: sink-credentials}
-#  - {secretRef: {name: process-secrets}, prefix: SECRET_}
+#  - {secretRef: {name: process-secrets}, prefix: TIDEMILL_SECRET_}
 
 # Additional labels and annotations for the brokers' pods.
 podLabels: {}

@@ -16,7 +16,7 @@ KUBERNETES = ["1.28", "1.37"]
 SWITCHES = {
     "defaults": {},
     "logins and TLS": {
-        "tls": {"secret": "tls"}, "peerTls": {"secret": "peers"}, "users": {"secret": "users"},
+        "tls": {"secret": "tls"}, "peerTls": {"secret": "peers"}, "users": {"secret": "users"}, "backupKey": {"secret": "key"},
         "env": [{"name": "TIDEMILL_TOKEN", "valueFrom": {"secretKeyRef": {"name": "token", "key": "token"}}}],
     },
     "backups": {
@@ -25,7 +25,11 @@ SWITCHES = {
         "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
         "extraVolumeMounts": [{"name": "backups", "mountPath": "/mnt/backups"}],
     },
-    "restore": {"restore": {"backup": "7", "to": "latest", "copy": 2}, "settings": {"backup-store": "s3://backups/prod"}},
+    "open": {"settings": {"auth": "none", "peer-tls": False}},
+    "restore": {
+        "restore": {"backup": "7", "to": "latest", "copy": 2}, "settings": {"backup-store": "s3://backups/prod"},
+        "users": {"secret": "users"}, "backupKey": {"secret": "key"},
+    },
     "metrics": {"metrics": {"serviceMonitor": True, "alerts": True, "labels": {"release": "prometheus"}}},
     "a place of their own": {
         "brokers": 5, "partitions": 8, "settings": {"history": "full", "history-bytes": 20_000_000_000},
@@ -38,7 +42,7 @@ SWITCHES = {
         "webhooks": {"enabled": True, "service": {"type": "LoadBalancer", "port": 80, "annotations": {"a": 1}}},
         "ingress": {
             "http": {"enabled": True, "host": "flows.example", "className": "proxy", "tlsSecret": "flows"},
-            "grpc": {"enabled": True, "host": "grpc.example", "annotations": {"protocol": "GRPC"}},
+            "grpc": {"enabled": True, "host": "grpc.example", "externalTls": True, "annotations": {"protocol": "GRPC"}},
             "webhooks": {"enabled": True, "host": "hooks.example", "tlsSecret": "hooks"},
         },
         "podLabels": {"azure.workload.identity/use": True}, "podAnnotations": {"limit": 1_000_000},

@@ -19,6 +19,7 @@ from tests.packages.release.image import ENVIRONMENT, PRODUCTION
 from tests.harness import (
     DISCONNECTED,
     PASSWORD,
+    PROCESSES,
     TIDEMILL,
     TIMEOUT_SECONDS,
     Api,
@@ -41,6 +42,7 @@ from tests.packages.kubelet import INDEX_LABEL, expanded
 suite = Suite("chart-values")
 NAME = "shop-tidemill"
 ONE_BROKER = {"brokers": 1, "replicationFactor": 1, "partitions": 1, "peerTls": {"generate": False}}
+OPEN = ONE_BROKER | {"settings": {"auth": "none"}}
 TEXTS = [
     "", " ", "a.b", "sinks.a", 'say "hi"', "it's", "'''", '"""', "C:\\new\\u0041\\", "one\ntwo\r\n", "\n---\n", "\n[a]", "# no",
     "\t\b\f\0\x1b", "\x7f\x80\x85\x9f\xa0", "\u2028\u2029\ufeff\ufffe\uffff", "Größe 日本 🌊", "<no value> & {{ .Values }}",
@@ -119,7 +121,8 @@ def toml():
 @suite.check("values of older charts, which lack the new keys, render as the defaults do")
 def older_values():
     keys = ["webhooks", "connectors", "ingress", "envFrom", "podLabels", "podAnnotations"]
-    same(render(ONE_BROKER | dict.fromkeys([*keys, "platformAssignsUser", "podSecurityContext"])), render(ONE_BROKER))
+    older = OPEN | dict.fromkeys([*keys, "platformAssignsUser", "podSecurityContext", "backupKey"])
+    same(render(older, "--is-upgrade"), render(OPEN, "--is-upgrade"))
 
 
 @suite.check("ingresses, services and budgets select the right pods, which have their labels and IDs")
@@ -132,6 +135,8 @@ def links():
 
     for name, port in {"http": 9600, "grpc": 26500, "webhooks": 8086}.items():
         same(exposed(inside, name), ("StatefulSet", port))
+    for name, protocol in {"http": "HTTPS", "grpc": "GRPCS"}.items():
+        same(inside["Ingress", f"{NAME}-{name}"]["metadata"]["annotations"]["nginx.ingress.kubernetes.io/backend-protocol"], protocol)
     same(exposed(outside, "webhooks"), ("Deployment", 8086))
     same(backend(outside, f"{NAME}-connectors", "metrics"), ("Deployment", 9601))
     for name, kind in {NAME: "StatefulSet", f"{NAME}-connectors": "Deployment"}.items():
@@ -178,7 +183,7 @@ def refusals():
         "size": {"volume": {"size": "20GB"}},
         "enabled": {"webhooks": {"enabled": "false"}},
         "secretName": {"tls": {"secretName": "tls"}},
-        "restore needs restore.store": {"restore": {"to": "latest"}},
+        "restore needs restore.store": OPEN | {"restore": {"to": "latest"}},
         "restore has no effect": {"restore": {"store": "s3://backups"}},
         "partitions": {"partitions": 5000},
         "restore": {"restore": {"to": "yesterday", "store": "s3://backups"}},
@@ -188,7 +193,12 @@ def refusals():
         "ingress.enabled does not exist": {"ingress": {"enabled": True}},
         "ingress.http.host is required": {"ingress": {"http": {"enabled": True}}},
         "ingress.http.host must be": {"ingress": {"http": host | {"host": "https://a.example"}}},
-        "without authentication": {"ingress": {"grpc": host}},
+        "set ingress.grpc.tlsSecret": {"ingress": {"grpc": host}},
+        "settings.tls=false cannot": {"settings": {"tls": False}, "tls": {"secret": "tls"}},
+        "settings.peer-tls must be true or false": {"settings": {"peer-tls": "false"}},
+        "settings.peer-tls=true needs": {"settings": {"peer-tls": True}},
+        "settings.secrets-env-prefix=SECRET_": {"envFrom": [{"secretRef": {"name": "secrets"}, "prefix": "SECRET_"}]},
+        "has the users of its backup": {"restore": {"to": "latest", "store": "s3://backups"}},
         "requires webhooks.enabled": {"ingress": {"webhooks": host}},
         "need different hosts": {"ingress": {"http": host, "grpc": dict(host)}, "settings": {"auth": "none"}},
     }.items():
@@ -222,33 +232,43 @@ class Loopback(contextlib.ExitStack):
         threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
         self.callback(server.shutdown)
 
-    def address(self, kind, port):
-        if (kind, port) not in self.ports:
-            self.ports[kind, port] = free_port()
-        return f"127.0.0.1:{self.ports[kind, port]}"
+    def install(self, values):
+        self.objects = render(values)
+        for (kind, name), it in self.objects.items():
+            if kind == "Secret":
+                self.secrets[name] = {key: base64.b64decode(value).decode() for key, value in it["data"].items()}
+
+    def address(self, pod, port):
+        if (pod, port) not in self.ports:
+            self.ports[pod, port] = free_port()
+        return f"127.0.0.1:{self.ports[pod, port]}"
 
     def service(self, name, port):
-        return self.address(*backend(self.objects, name, port))
+        """The address of the service's first pod."""
+        kind, number = backend(self.objects, name, port)
+        return self.address(f"{kind}-0", number)
 
-    def localized(self, kind, text):
-        text = re.sub(r"/(etc|var/lib)/tidemill", lambda found: f"{self.directory / kind}{found[0]}", text)
-        text = re.sub(rf"(0\.0\.0\.0|\[::]|{NAME}-0\.[\w.-]+):(\d+)", lambda found: self.address(kind, int(found[2])), text)
-        return re.sub(rf"(?<=//)({NAME}):(\d+)", lambda found: self.service(found[1], int(found[2])), text)
+    def localized(self, pod, text):
+        text = re.sub(r"/(etc|var/lib)/tidemill", lambda found: f"{self.directory / pod}{found[0]}", text)
+        text = re.sub(r"(?:0\.0\.0\.0|\[::]):(\d+)", lambda found: self.address(pod, int(found[1])), text)
+        text = re.sub(rf"{NAME}-(\d)\.[\w.-]+:(\d+)", lambda found: self.address(f"StatefulSet-{found[1]}", int(found[2])), text)
+        return re.sub(rf"(?<=//)(?:{NAME}|{NAME}\.default\.svc|localhost):(\d+)", lambda found: self.service(NAME, int(found[1])), text)
 
-    def mount(self, kind, volume, mount):
+    def mount(self, pod, volume, mount):
         if "configMap" in volume:
             files = self.objects["ConfigMap", volume["configMap"]["name"]]["data"]
-            files = {name: self.localized(kind, text) for name, text in files.items()}
         else:
             files = self.secrets[volume["secret"]["secretName"]]
-        target = self.directory / kind / mount["mountPath"].lstrip("/")
+        target = self.directory / pod / mount["mountPath"].lstrip("/")
         paths = {target: mount["subPath"]} if "subPath" in mount else {target / name: name for name in files}
         for path, name in paths.items():
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(files[name])
+            path.touch(0o600)
+            path.write_text(self.localized(pod, files[name]))
+        return target
 
-    def environment(self, container):
-        fields = {"metadata.name": f"{NAME}-0", f"metadata.labels['{INDEX_LABEL}']": "0"}
+    def environment(self, container, index):
+        fields = {"metadata.name": f"{NAME}-{index}", f"metadata.labels['{INDEX_LABEL}']": str(index)}
         found = ENVIRONMENT | PRODUCTION.environment
         for source in container.get("envFrom", []):
             found |= {source.get("prefix", "") + name: it for name, it in self.secrets[source["secretRef"]["name"]].items()}
@@ -257,17 +277,18 @@ class Loopback(contextlib.ExitStack):
             found[variable["name"]] = expanded(value, found)
         return found
 
-    def start(self, kind):
-        """Starts the pod of a workload, and returns a function that tells whether it passes a probe."""
+    def spawn(self, kind, index=0):
+        """Starts a pod of a workload, and returns its container and process."""
+        pod = f"{kind}-{index}"
         (spec,) = (it["spec"]["template"]["spec"] for key, it in self.objects.items() if key[0] == kind)
         (container,) = spec["containers"]
         for mount in container.get("volumeMounts", []):
             if mount["name"] != "data":
-                self.mount(kind, next(it for it in spec["volumes"] if it["name"] == mount["name"]), mount)
-        environment = self.environment(container)
-        words = [self.localized(kind, expanded(word, environment)) for word in container["args"]]
-        environment = {name: self.localized(kind, value) for name, value in environment.items()}
-        log = self.directory / f"{kind}.log"
+                self.mount(pod, next(it for it in spec["volumes"] if it["name"] == mount["name"]), mount)
+        environment = self.environment(container, index)
+        words = [self.localized(pod, expanded(word, environment)) for word in container["args"]]
+        environment = {name: self.localized(pod, value) for name, value in environment.items()}
+        log = self.directory / f"{pod}.log"
         with log.open("w") as output:
             process = subprocess.Popen([TIDEMILL, *words], env=environment, stdout=output, stderr=output)
 
@@ -276,16 +297,28 @@ class Loopback(contextlib.ExitStack):
             process.kill()
             process.wait(TIMEOUT_SECONDS)
             if error:
-                error.add_note(f"--- log of the {kind}\n{log.read_text()[-3000:]}")
+                error.add_note(f"--- log of {pod}\n{log.read_text()[-3000:]}")
+
+        return container, process
+
+    def start(self, kind, index=0):
+        """Starts a pod of a workload, and returns a function that tells whether it passes a probe."""
+        container, process = self.spawn(kind, index)
 
         def passes(probe):
             expect(process.poll() is None, f"the {kind} has exited with code {process.returncode}")
             request = container[probe]["httpGet"]
             (port,) = (it["containerPort"] for it in container["ports"] if it["name"] == request["port"])
-            return Http(self.address(kind, port)).request("GET", request["path"]).status < 400
+            return Http(self.address(f"{kind}-{index}", port)).request("GET", request["path"]).status < 400
 
         eventually(f"the start of the {kind}", lambda: passes("startupProbe"), retry_on=DISCONNECTED)
         return passes
+
+    def client(self, user):
+        """Mounts a generated user's secret, and returns its directory and variables."""
+        name = f"{NAME}-{user}"
+        directory = self.mount("client", {"secret": {"secretName": name}}, {"mountPath": f"/etc/tidemill/{user}"})
+        return directory, {key: self.localized("client", value) for key, value in self.secrets[name].items()}
 
     def received(self, path, part=b""):
         """Waits for a request to the receiver, and returns its headers and body."""
@@ -310,13 +343,13 @@ def broker_with_sink():
         key = b"the key that signs the requests"
         pods.secrets = {
             "sink": {"signing": "whsec_" + base64.b64encode(key).decode()},
-            "variables": {"SINK_TOKEN": "Bearer sink", "SECRET_KEY": "of the broker"},
+            "variables": {"SINK_TOKEN": "Bearer sink", "TIDEMILL_SECRET_KEY": "of the broker"},
         }
         sink = {
             "type": "webhook", "url": f"{pods.url}/sink", "value-types": ["process-instance"], "batch-bytes": 1_000_000,
             "secret": {"file": "/etc/tidemill/sink/signing"}, "authorization": {"env": "SINK_TOKEN"},
         }
-        pods.objects = render(ONE_BROKER | secret_volumes("sink") | {
+        pods.install(ONE_BROKER | secret_volumes("sink") | {
             "settings": {"sinks": {"orders": sink}, "connectors": ["rest"], "connector-allow": ["loopback"], "auth": "none"},
             "webhooks": {"enabled": True}, "envFrom": [{"secretRef": {"name": "variables"}}],
             "ingress": {"http": {"enabled": True, "host": "flows.example"}},
@@ -352,7 +385,7 @@ def separate_connectors():
         flags |= {"webhook-url": "https://hooks.example/$(NOT_A_VARIABLE)"}
         flags |= {"ca": "/etc/tidemill/ca/ca.crt", "secrets-dir": "/etc/tidemill/secrets"}
         connectors = {"enabled": True, "settings": flags, "envFrom": [{"secretRef": {"name": "login"}}]}
-        pods.objects = render(ONE_BROKER | {
+        pods.install(ONE_BROKER | {
             "tls": {"secret": "tls"}, "users": {"secret": "users"}, "settings": {"time-zone": "-03:00"},
             "webhooks": {"enabled": True}, "connectors": connectors | secret_volumes("ca", "secrets"),
         })
@@ -365,6 +398,76 @@ def separate_connectors():
         api.deploy({"order.bpmn": MODEL})
         contains(api.deploy({"clash.bpmn": MODEL.replace('id="order"', 'id="clash"')}, 400)["detail"], "orders")
         same(pods.order(), "of the connectors")
+
+
+def run(*words, variables=None, directory=None):
+    return subprocess.run([TIDEMILL, *map(str, words)], env=variables or {}, cwd=directory, capture_output=True, text=True)
+
+
+@suite.check("without values, three brokers serve the generated users over TLS, and refuse everyone else")
+def defaults():
+    with Loopback() as pods:
+        pods.install({})
+        probes = [pods.start("StatefulSet", index) for index in range(3)]
+        # The job's command must fail for a stranger, who has no certificate or one of another installation.
+        peers = ",".join(pods.address(f"StatefulSet-{index}", 26502) for index in range(3))
+        own = pods.mount("stranger", {"secret": {"secretName": f"{NAME}-peer-tls"}}, {"mountPath": "/own"})
+        for key, value in render({})["Secret", f"{NAME}-peer-tls"]["data"].items():
+            (pods.directory / key).write_bytes(base64.b64decode(value))
+        foreign = [f"--peer-tls-cert={pods.directory}/tls.crt", f"--peer-tls-key={pods.directory}/tls.key", f"--peer-tls-ca={own}/ca.crt"]
+        for flags, reason in (([], "pass --peer-tls-cert"), (foreign, "received fatal alert")):
+            contains(run("cluster", "bootstrap", "--wait=2", f"--contact-points={peers}", *flags).stderr, "nothing was changed", reason)
+        same([passes("readinessProbe") for passes in probes], [False] * 3)
+        same(pods.spawn("Job")[1].wait(TIMEOUT_SECONDS), 0)
+        eventually("ready brokers", lambda: all(passes("readinessProbe") for passes in probes))
+
+        directory, admin = pods.client("admin")
+        for words in (["status", "--wait", TIMEOUT_SECONDS], ["deploy", PROCESSES / "one_task.bpmn"]):
+            done = run(*words, variables={"TIDEMILL_PROFILE": "profile.toml"}, directory=directory)
+            expect(done.returncode == 0, done.stdout + done.stderr)
+        _, variables = pods.client("worker")
+        tls = ssl.create_default_context(cafile=variables["CAMUNDA_CA_CERTIFICATE_PATH"])
+        api = Api(pods.service(NAME, "http"), basic("admin", admin["TIDEMILL_PASSWORD"]), tls)
+        same([len(it["replicas"]) for it in api.get("/cluster")["partitions"]], [3, 3, 3])
+        api.create("one_task", {"type": "work"})
+        done = run("worker", "work", "--jobs", 1, variables=variables)
+        expect(done.returncode == 0, done.stdout + done.stderr)
+
+        address = variables["CAMUNDA_REST_ADDRESS"].removeprefix("https://")
+        login = basic(variables["CAMUNDA_BASIC_AUTH_USERNAME"], variables["CAMUNDA_BASIC_AUTH_PASSWORD"])
+        activation = {"type": "work", "maxJobsToActivate": 1, "timeout": 1000, "requestTimeout": -1}
+        Api(address, login, tls).post("jobs/activation", activation, 200)
+        Api(address, login, tls).get("/users", status=403)
+        for headers in ({}, basic("admin", variables["CAMUNDA_BASIC_AUTH_PASSWORD"])):
+            Api(address, headers, tls).post("jobs/activation", activation, 401)
+        grpc, http = (pods.service(NAME, port) for port in ("grpc", "http"))
+        trust = {"TIDEMILL_CA": variables["TIDEMILL_CA"]}
+        for scheme, credentials, error in (("https", variables, ""), ("https", trust, "authentication is required"), ("http", variables, "transport error")):
+            addresses = [f"--address={scheme}://{grpc}", f"--http-address={scheme}://{http}"]
+            done = run("publish", "ping", "--correlation-key", 1, *addresses, variables=credentials)
+            expect(bool(done.returncode) == bool(error) and error in done.stderr, done.stdout + done.stderr)
+
+
+@suite.check("with generated secrets, separate connectors sign in, and a store gets encrypted backups")
+def generated_connectors():
+    with Loopback() as pods:
+        store = pods.directory / "store"
+        store.mkdir()
+        connectors = {"enabled": True, "settings": {"connector-allow": ["loopback"]}, "env": [{"name": "TIDEMILL_SECRET_KEY", "value": "key"}]}
+        pods.install(ONE_BROKER | {"webhooks": {"enabled": True}, "connectors": connectors, "settings": {"backup-store": store.as_uri()}})
+        probes = [pods.start("StatefulSet"), pods.start("Deployment")]
+        eventually("ready pods", lambda: all(passes("readinessProbe") for passes in probes))
+        _, admin = pods.client("admin")
+        api = Api(pods.service(NAME, "http"), basic("admin", admin["TIDEMILL_PASSWORD"]), ssl.create_default_context(cadata=admin["ca.crt"]))
+        api.deploy({"order.bpmn": MODEL})
+        same(pods.order(), "key")
+        eventually("a backup and its archived log", lambda: api.get("/health")["backups"]["restorable_ms"])
+        key = pods.directory / "backup.key"
+        key.write_text(pods.secrets[f"{NAME}-backup-key"]["backup.key"])
+        restore = ["backup", "restore", "--to=latest", f"--backup-store={store.as_uri()}", f"--data-dir={pods.directory}/restored"]
+        contains(run(*restore).stderr, "encrypted")
+        done = run(*restore, f"--backup-key-file={key}")
+        expect(done.returncode == 0, done.stdout + done.stderr)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,5 @@
 """The Helm chart as helm renders it, the image's files and the systemd unit, checked without a cluster or root."""
 
-import base64
 import gzip
 import hashlib
 import io
@@ -16,7 +15,7 @@ import tomllib
 
 from tests.packages.release.facts import Release
 
-from tests.harness import ROOT, Broker, Skipped, Suite, expect, require, same
+from tests.harness import ROOT, Skipped, Suite, contains, expect, require, same
 from tests.packages import chart
 from tests.packages.release import image
 
@@ -100,24 +99,63 @@ def extras():
         expect("serviceAccountName" not in pod(render(values)), "the default account is used")
 
 
-@suite.check("a new installation has peer TLS and zone spreading, and an upgrade does not enable TLS")
-def secure_defaults():
-    objects = render({})
-    (constraint,) = pod(objects)["topologySpreadConstraints"]
-    expect(constraint["topologyKey"] == "topology.kubernetes.io/zone", constraint)
-    (name,) = [volume["secret"]["secretName"] for volume in pod(objects)["volumes"] if volume["name"] == "peer-tls"]
-    with tempfile.TemporaryDirectory() as directory:
-        for key, content in objects["Secret", name]["data"].items():
-            pathlib.Path(directory, key).write_bytes(base64.b64decode(content))
-        files = {key: path for key, path in settings({}).items() if key.startswith("peer-tls")}
-        flags = [f"--{key}={directory}/{pathlib.Path(path).name}" for key, path in files.items()]
-        with Broker(partitions=1, flags=flags) as broker:
-            log = broker.log()
-            expect("certificate for other brokers" in log and "no authority" not in log, log)
-    for values, arguments in (({}, ["--is-upgrade"]), ({"peerTls": {"generate": False}}, [])):
-        done = helm("template", values, *arguments, "shop")
-        expect(done.returncode == 0 and "peer-tls" not in done.stdout, done.stdout + done.stderr)
-    expect(all(kind != "Secret" for kind, _ in render({"peerTls": {"secret": "mine"}})), "a secret was generated")
+def generated(objects):
+    return {name.removeprefix("shop-tidemill-") for kind, name in objects if kind == "Secret"}
+
+
+def opt_outs(objects):
+    return {it["name"] for it in pod(objects)["containers"][0]["env"] if it.get("value") == "false"}
+
+
+@suite.check("a secret is generated unless the values name one or waive it, and only a waiver reaches the broker")
+def secrets():
+    users = {"users", "admin", "worker"}
+    everything = users | {"tls", "peer-tls", "backup-key"}
+    for values, omitted, variables in (
+        ({}, set(), set()),
+        ({name: {"secret": "mine"} for name in ("tls", "peerTls", "users", "backupKey")}, everything, set()),
+        ({"settings": OIDC}, users, set()),
+        ({"settings": {"tls-client-ca": "/ca.crt", "tls-client-auth": "required"}}, users, set()),
+        ({"settings": {"auth": "none"}}, users | {"tls"}, set()),
+        ({"settings": {"auth": "none", "tls": True}}, users, set()),
+        ({"settings": {"tls": False}}, {"tls"}, {"TIDEMILL_TLS"}),
+        ({"settings": {"peer-tls": False}}, {"peer-tls"}, {"TIDEMILL_PEER_TLS"}),
+        ({"peerTls": {"generate": False}}, {"peer-tls"}, {"TIDEMILL_PEER_TLS"}),
+        ({"backupKey": {"generate": False}}, {"backup-key"}, set()),
+        ({"settings": {"standby-of": "s3://backups/prod"}}, {"backup-key"}, set()),
+    ):
+        objects = render(values)
+        same((values, generated(objects), opt_outs(objects)), (values, everything - omitted, variables))
+    # A broker of 0.5 reads the new file if it restarts during the upgrade.
+    same(settings({"settings": {"tls": False, "peer-tls": False}}).keys() & {"tls", "peer-tls"}, set())
+
+
+@suite.check("without access to Kubernetes, generated secrets are immutable, and an upgrade names the values to add")
+def rendered_secrets():
+    same({it.get("immutable") for (kind, _), it in render({}).items() if kind == "Secret"}, {True})
+    contains(helm("template", {}, "--is-upgrade").stderr, "settings.auth=none", "settings.tls=false", "settings.peer-tls=false")
+    same(generated(render(chart.SWITCHES["open"], "--is-upgrade")), set())
+
+
+@suite.check("a store with the chart's key enables the archive, the schedule and the retention")
+def backups():
+    def of_backups(given, **values):
+        return {name: value for name, value in settings({"settings": given, **values}).items() if name.startswith("backup-")}
+
+    store = {"backup-store": "s3://backups/prod"}
+    defaults = {"backup-log": True, "backup-interval-seconds": 3600, "backup-retention-seconds": 7 * 86_400}
+    defaults |= store | {"backup-key-file": "/etc/tidemill/backup-key/backup.key"}
+    same(of_backups({}), {})
+    same(of_backups(store), defaults)
+    same(of_backups(store | {"backup-log": False}, backupKey={"secret": "mine"}), defaults | {"backup-log": False})
+    same(of_backups(store, backupKey={"generate": False}), store)
+    same(of_backups(store | {"backup-key-file": "/key"}), store | {"backup-key-file": "/key"})
+
+
+@suite.check("pods are spread across zones by default")
+def zones():
+    (constraint,) = pod(render({}))["topologySpreadConstraints"]
+    same(constraint["topologyKey"], "topology.kubernetes.io/zone")
 
 
 @suite.check("the image has CA certificates where the broker looks for them")

@@ -9,9 +9,11 @@ import json
 import os
 import re
 import signal
+import ssl
 import subprocess
 import sys
 import time
+import tomllib
 import types
 import urllib.parse
 
@@ -35,7 +37,7 @@ from tests.harness import (
     temporary_directory,
 )
 from tests.packages.api_server import ApiServer
-from tests.packages.chart import CHART
+from tests.packages.chart import CHART, documents, render
 from tests.packages.kubelet import Node
 from tests.runner.install import RELEASES, TOOLS
 
@@ -44,10 +46,11 @@ suite = Suite("kubernetes")
 ISOLATED = 'ip link set lo up; mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; exec env TEST_IS_ISOLATED=1 "$@"'
 IMAGES = {"tidemill:0.0.0": TIDEMILL, "tidemill:0.5": TOOLS / "release-0.5" / "tidemill"}
 SMALL = {"resources": {"limits": {"memory": "1Gi"}}, "settings": {"memory": "512MiB"}}
+OPEN = {"settings": {"auth": "none"}}
 BACKUPS = {
     "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
     "extraVolumeMounts": [{"name": "backups", "mountPath": "/mnt/backups"}],
-    "settings": {"backup-store": "file:///mnt/backups/store", "backup-log": True},
+    "settings": {"backup-store": "file:///mnt/backups"},
 }
 
 
@@ -57,6 +60,7 @@ class Release:
     def __init__(self, node):
         self.node, self.api, self.directory = node, node.api, node.directory
         self.values, self.instances, self.headers, self.variables = {}, set(), {}, {}
+        self.base, self.tls = [SMALL, OPEN], None
 
     def helm(self, *words, values=(), error=None, waits=True, timeout="5m"):
         command = [require("helm"), "--kubeconfig", self.api.config, *words, "--timeout", timeout, *(["--wait"] if waits else [])]
@@ -69,12 +73,25 @@ class Release:
         return done.stderr
 
     def install(self, *values, chart=CHART):
-        self.values = [SMALL, *values]
+        self.values = [*self.base, *values]
         self.helm("install", "tidemill", chart, values=self.values)
+        if admin := self.secrets().get("tidemill-admin"):
+            (self.directory / "ca.crt").write_text(admin["ca.crt"])
+            self.headers, self.tls = basic("admin", admin["TIDEMILL_PASSWORD"]), ssl.create_default_context(cadata=admin["ca.crt"])
+            self.variables = admin | {"TIDEMILL_CA": self.directory / "ca.crt"}
         self.run("status", "--wait", 120)
 
-    def install_0_4(self, *values):
-        archive = subprocess.run(["git", "archive", RELEASES["0.4"], "packaging/chart"], cwd=ROOT, capture_output=True, check=True)
+    def secrets(self):
+        """The content of the chart's secrets by name."""
+        found = self.api.get("secrets?labelSelector=app.kubernetes.io/name=tidemill")["items"]
+        return {it["metadata"]["name"]: {key: base64.b64decode(text).decode() for key, text in it["data"].items()} for it in found}
+
+    def settings(self):
+        return tomllib.loads(self.api.get("configmaps/tidemill")["data"]["tidemill.toml"])
+
+    def install_earlier(self, version, *values):
+        """Installs the chart of an earlier release, with the binary of 0.5."""
+        archive = subprocess.run(["git", "archive", RELEASES[version], "packaging/chart"], cwd=ROOT, capture_output=True, check=True)
         subprocess.run(["tar", "--extract", "--directory", self.directory], input=archive.stdout, check=True)
         self.install({"image": {"tag": "0.5"}}, *values, chart=self.directory / "packaging/chart")
 
@@ -94,13 +111,14 @@ class Release:
         eventually("the end of the pods", lambda: not self.api.get("pods")["items"])
 
     def run(self, *words):
-        address = ["--address", "tidemill:26500", "--http-address", "tidemill:9600"]
+        host = "https://tidemill" if self.tls else "http://tidemill"
+        address = ["--address", f"{host}:26500", "--http-address", f"{host}:9600"]
         done = subprocess.run([TIDEMILL, *map(str, words), *address], env=self.variables, capture_output=True, text=True)
         expect(done.returncode == 0, done.stdout + done.stderr)
         return done.stdout
 
     def client(self, host="tidemill"):
-        return Api(f"{host}:9600", self.headers)
+        return Api(f"{host}:9600", self.headers, self.tls)
 
     def create(self):
         self.run("deploy", PROCESSES / "one_task.bpmn")
@@ -149,7 +167,7 @@ class Release:
 
     def reinstall(self, count, *values):
         self.uninstall()
-        self.helm("install", "tidemill", CHART, values=values, error="volumes")
+        self.helm("install", "tidemill", CHART, values=[*self.base, *values], error="volumes")
         for number in range(count):
             self.delete_claim(number)
         eventually("the deletion", lambda: len(self.api.get("persistentvolumeclaims")["items"]) == 1)
@@ -185,10 +203,72 @@ def kubernetes(is_ipv6=False):
             raise
 
 
+@suite.check("generated secrets protect a release, and stay the same through a resize, a reinstallation and a restore")
+def generated():
+    with kubernetes() as release:
+        release.base, api = [SMALL], release.api
+        release.install()
+        release.create()
+        secrets = release.secrets()
+        same(sorted(secrets), [f"tidemill-{it}" for it in ("admin", "backup-key", "peer-tls", "tls", "users", "worker")])
+        address = secrets["tidemill-worker"]["CAMUNDA_REST_ADDRESS"].removeprefix("https://")
+        Api(address, {}, release.tls).get("topology", status=401)
+        Api(address, basic("worker", secrets["tidemill-worker"]["CAMUNDA_BASIC_AUTH_PASSWORD"]), release.tls).get("topology")
+        release.refuses("cannot be turned on or off", settings={"peer-tls": False})
+
+        release.upgrade(**BACKUPS, brokers=2, replicationFactor=2)
+        release.expect_size(2, 2)
+        same(release.secrets(), secrets)
+        since_ms = time.time() * 1000 + 1000
+        eventually("the archived log", lambda: (release.client().get("/health")["backups"]["restorable_ms"] or 0) > since_ms)
+        release.reinstall(3, BACKUPS, {"pods": 2, "restore": {"to": "latest"}})
+        release.expect_size(2, 2)
+        same(release.secrets(), secrets)
+        api.call("DELETE", "secrets/tidemill-backup-key")
+        release.refuses("tidemill-backup-key, which has been deleted", pods=2, replicationFactor=2)
+
+
+@suite.check("Kubernetes refuses the secrets of a second rendering")
+def rendered_twice():
+    with kubernetes() as release:
+        first, second = ([it for it in documents(render(require("helm"), CHART, {})) if it["kind"] == "Secret"] for _ in range(2))
+        expect(first, "no secret was rendered")
+        for old, new in zip(first, second, strict=True):
+            release.api.call("POST", "secrets", old)
+            path = f"secrets/{old['metadata']['name']}"
+            with contextlib.suppress(OSError):
+                release.api.call("PUT", path, new)
+            same((new["data"] != old["data"], release.api.get(path)["data"]), (True, old["data"]))
+
+
+@suite.check("an open release of 0.5 upgrades under load only with explicit values, and a reinstallation secures it")
+def open_release():
+    with kubernetes() as release:
+        release.base = [SMALL]
+        release.install_earlier("0.5", BACKUPS, {"peerTls": {"generate": False}})
+        release.run("backup", "create")
+        # As in a release that was installed before the chart generated certificates.
+        release.values.append({"peerTls": {"generate": True}})
+        contains(release.refuses("settings.auth=none", image={"tag": ""}), "settings.peer-tls=false")
+        release.refuses("cannot be turned on or off", **OPEN, peerTls={"secret": "peers"})
+        with release.load():
+            release.upgrade(image={"tag": ""}, settings={"auth": "none", "peer-tls": False})
+            same([it for it in release.node.exits if it[1] == "tidemill"], [(f"tidemill-{number}", "tidemill", 0) for number in (2, 1, 0)])
+            release.run("cluster", "upgrade", "--finish")
+        same(release.secrets(), {})
+        release.uninstall()
+        release.install(BACKUPS)
+        release.expect_size(3, 3)
+        Api("tidemill:8080", {}, release.tls).get("topology", status=401)
+        # The store has no key, and nobody has asked to delete its backups.
+        same([name for name in release.settings() if name.startswith("backup-")], ["backup-store"])
+        release.run("backup", "create")
+
+
 @suite.check("a release with the chart of 0.4 upgrades in place under load, and survives a lost volume")
 def upgrade():
     with kubernetes() as release:
-        release.install_0_4()
+        release.install_earlier("0.4")
         keys = release.api.get("secrets/tidemill-peer-tls")["data"]
         with release.load():
             release.upgrade(image={"tag": ""})
@@ -206,7 +286,7 @@ def upgrade():
 def old_revisions():
     with kubernetes() as release:
         grown = {"brokers": 3, "replicationFactor": 3}
-        release.install_0_4({"brokers": 1, "replicationFactor": 1, "partitions": 1, "settings": {"accept-peers": True}})
+        release.install_earlier("0.4", {"brokers": 1, "replicationFactor": 1, "partitions": 1, "settings": {"accept-peers": True}})
         release.create()
         release.refuses("first upgrade without changing", **grown)
         release.upgrade(image={"tag": ""})
@@ -267,7 +347,7 @@ def scaling():
             # A revision of the same size is accepted, although the cluster had another one in between.
             release.helm("rollback", "tidemill", "3")
         release.uninstall()
-        release.helm("install", "tidemill", CHART, values=[BACKUPS, initial], error="belong to a release with brokers=3")
+        release.helm("install", "tidemill", CHART, values=[OPEN, BACKUPS, initial], error="belong to a release with brokers=3")
         release.install(BACKUPS)
         release.lose_volume(2)
         release.expect_size(3, 3)
@@ -287,7 +367,7 @@ def secured():
         release.headers, release.variables = basic("admin"), {"TIDEMILL_USER": "admin", "TIDEMILL_PASSWORD": PASSWORD}
         api.call("POST", "secrets", {"metadata": {"name": "users"}, "data": {"users.toml": base64.b64encode(users.read_bytes()).decode()}})
         api.call("POST", "secrets", {"metadata": {"name": "login"}, "stringData": release.variables})
-        values = [BACKUPS, {"users": {"secret": "users"}}]
+        values = [BACKUPS, {"users": {"secret": "users"}, "settings": {"auth": "basic", "tls": False}}]
         release.install(*values)
 
         frozen, needed = node.pod("tidemill-2").process, node.pod("tidemill-1")
@@ -331,7 +411,7 @@ def secured():
 def repairs():
     with kubernetes() as release:
         api, small = release.api, {"brokers": 2, "replicationFactor": 1, "partitions": 1}
-        release.values = [SMALL, small]
+        release.values = [*release.base, small]
         release.helm("install", "tidemill", CHART, values=[*release.values, {"tolerations": [{"operator": "Exist"}]}], error="Exist")
         release.helm("upgrade", "tidemill", CHART, values=[*release.values, {"settings": {"histroy-days": 1}}], waits=False)
         eventually("the failures", lambda: ("tidemill-0", "tidemill", 10) in release.node.exits)

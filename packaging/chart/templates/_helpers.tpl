@@ -14,15 +14,6 @@
 {{- end }}
 {{- end }}
 
-{{- /* A running cluster without TLS stays so: brokers with and without it cannot connect during a rolling restart. */ -}}
-{{- define "tidemill.peerTlsSecret" -}}
-{{- $generated := printf "%s-peer-tls" (include "tidemill.name" .) }}
-{{- if .Values.peerTls.secret }}{{ .Values.peerTls.secret }}
-{{- else if and .Values.peerTls.generate (or .Release.IsInstall (lookup "v1" "Secret" .Release.Namespace $generated)) }}
-{{- $generated }}
-{{- end }}
-{{- end }}
-
 {{- define "tidemill.selector" -}}
 app.kubernetes.io/name: tidemill
 app.kubernetes.io/instance: {{ quote .Release.Name }}
@@ -64,13 +55,4 @@ app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- /* Signatures can cover the URL, whose scheme the connector cannot see behind an Ingress. */ -}}
 {{- define "tidemill.webhookUrl" -}}
 {{- with (.Values.ingress).webhooks }}{{ if and .enabled .tlsSecret }}https://{{ .host }}{{ end }}{{ end }}
-{{- end }}
-
-{{- /* The brokers' authentication method, or nothing if no value chooses one. */ -}}
-{{- define "tidemill.auth" -}}
-{{- $settings := .Values.settings | default dict }}
-{{- if $settings.auth }}{{ $settings.auth }}
-{{- else if get $settings "oidc-issuer" }}oidc
-{{- else if .Values.users.secret }}basic
-{{- end }}
 {{- end }}

@@ -49,6 +49,11 @@ capabilities: {drop: [ALL]}
 {{- if hasKey (.values.podAnnotations | default dict) "checksum/settings" }}
   {{- fail (printf "%spodAnnotations cannot contain checksum/settings, because the chart reserves that annotation" .prefix) }}
 {{- end }}
+{{- range .values.envFrom }}
+  {{- if and (eq (.prefix | toString) "SECRET_") (not (hasKey ($.values.settings | default dict) "secrets-env-prefix")) }}
+    {{- fail (printf "%senvFrom has the prefix SECRET_, which processes do not read; change it to TIDEMILL_SECRET_, or set %ssettings.secrets-env-prefix=SECRET_" $.prefix $.prefix) }}
+  {{- end }}
+{{- end }}
 {{- $volumes := .volumes }}
 {{- range .values.extraVolumes }}
   {{- $volumes = append $volumes .name }}
@@ -94,11 +99,15 @@ env:
     valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
   # For `kubectl exec POD -- tidemill ...`.
   {{- $host := printf "$(POD_NAME).%s" (include "tidemill.podDomain" .) }}
-  - {name: TIDEMILL_ADDRESS, value: "{{ ternary "http" "https" (empty .Values.tls.secret) }}://{{ $host }}:26500"}
-  {{- if .Values.tls.secret }}
+  {{- $scheme := include "tidemill.scheme" . }}
+  - {name: TIDEMILL_ADDRESS, value: "{{ $scheme }}://{{ $host }}:26500"}
+  {{- if eq $scheme "https" }}
   - {name: TIDEMILL_HTTP_ADDRESS, value: "https://{{ $host }}:9600"}
   {{- end }}
   {{- $own := dict "TIDEMILL_STOP_PATIENCE_SECONDS" (int .Values.upgradePatienceSeconds) }}
+  {{- if (include "tidemill.generatedSecrets" . | fromJson).tls }}{{ $_ := set $own "TIDEMILL_CA" "/etc/tidemill/tls/ca.crt" }}{{ end }}
+  {{- if eq (get (.Values.settings | default dict) "tls" | toString) "false" }}{{ $_ := set $own "TIDEMILL_TLS" "false" }}{{ end }}
+  {{- if not (include "tidemill.hasPeerTls" .) }}{{ $_ := set $own "TIDEMILL_PEER_TLS" "false" }}{{ end }}
   {{- range $kind, $port := dict "GRPC" 26500 "HTTP" 9600 "REST" 8080 }}
   {{- $_ := set $own (printf "TIDEMILL_%s_ADDR" $kind) (printf "[::]:%d" $port) }}
   {{- end }}
@@ -117,14 +126,8 @@ resources: {{- toYaml .Values.resources | nindent 2 }}
 volumeMounts:
   - {name: data, mountPath: /var/lib/tidemill}
   - {name: settings, mountPath: /etc/tidemill/tidemill.toml, subPath: tidemill.toml}
-  {{- if .Values.tls.secret }}
-  - {name: tls, mountPath: /etc/tidemill/tls}
-  {{- end }}
-  {{- if include "tidemill.peerTlsSecret" . }}
-  - {name: peer-tls, mountPath: /etc/tidemill/peer-tls}
-  {{- end }}
-  {{- if .Values.users.secret }}
-  - {name: users, mountPath: /etc/tidemill/users}
+  {{- range $volume, $_ := include "tidemill.secrets" . | fromJson }}
+  - {name: {{ $volume }}, mountPath: /etc/tidemill/{{ $volume }}}
   {{- end }}
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}

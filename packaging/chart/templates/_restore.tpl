@@ -39,6 +39,9 @@
   {{- fail "restore needs restore.store or settings.backup-store" }}
 {{- end }}
 {{- $flags := pick $settings "backup-store" "backup-key-file" "document-store" "cluster-name" }}
+{{- if get (include "tidemill.secrets" . | fromJson) "backup-key" }}
+  {{- $flags = merge $flags (dict "backup-key-file" "/etc/tidemill/backup-key/backup.key") }}
+{{- end }}
 {{- with .Values.restore.store }}{{ $_ := set $flags "backup-store" . }}{{ end }}
 {{- with .Values.restore.copy }}{{ $_ := set $flags "copy" (int .) }}{{ end }}
 {{- $flags = merge $flags (dict "cluster-name" $name "cluster-size" $size.initialBrokers "replication-factor" $size.initialFactor) }}

@@ -59,7 +59,7 @@ The size of the cluster, as JSON. Without access to Kubernetes, as in `helm temp
 {{- $variables := dict }}
 {{- range $job.env }}{{ $_ := set $variables .name true }}{{ end }}
 {{- $credentials := pick $variables "TIDEMILL_PASSWORD" "TIDEMILL_TOKEN" "TIDEMILL_CLIENT_SECRET" }}
-{{- if or $credentials $job.envFrom (has (include "tidemill.auth" .) (list "" "none")) }}true{{ end }}
+{{- if or $credentials $job.envFrom (include "tidemill.generatedSecrets" . | fromJson).users (has (include "tidemill.auth" .) (list "" "none")) }}true{{ end }}
 {{- end }}
 
 {{- /* A hook that leaves a ConfigMap behind. Arguments: its `name` and `data`, and the events `at` which it runs. */ -}}

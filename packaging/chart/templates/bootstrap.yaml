@@ -1,5 +1,6 @@
 {{- /* Not a hook: `helm install --wait` runs those only after the brokers are ready. A later upgrade removes the job. */ -}}
 {{- if include "tidemill.bootstrapJob" . }}
+{{- $secret := get (include "tidemill.secrets" . | fromJson) "peer-tls" }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -22,12 +23,12 @@ spec:
             - bootstrap
             - --wait=3600
             - --contact-points={{ include "tidemill.contactPoints" . }}
-            {{- if include "tidemill.peerTlsSecret" . }}
+            {{- if $secret }}
             - --peer-tls-cert=/etc/tidemill/peer-tls/tls.crt
             - --peer-tls-key=/etc/tidemill/peer-tls/tls.key
             - --peer-tls-ca=/etc/tidemill/peer-tls/ca.crt
             {{- end }}
-          {{- with include "tidemill.peerTlsSecret" . }}
+          {{- with $secret }}
           volumeMounts:
             - {name: peer-tls, mountPath: /etc/tidemill/peer-tls}
       volumes:

@@ -99,17 +99,9 @@ spec:
       volumes:
         - name: settings
           configMap: {name: {{ $name }}}
-        {{- if .Values.tls.secret }}
-        - name: tls
-          secret: {secretName: {{ .Values.tls.secret }}}
-        {{- end }}
-        {{- if include "tidemill.peerTlsSecret" . }}
-        - name: peer-tls
-          secret: {secretName: {{ include "tidemill.peerTlsSecret" . }}}
-        {{- end }}
-        {{- if .Values.users.secret }}
-        - name: users
-          secret: {secretName: {{ .Values.users.secret }}}
+        {{- range $volume, $secret := include "tidemill.secrets" . | fromJson }}
+        - name: {{ $volume }}
+          secret: {secretName: {{ $secret }}}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -3,6 +3,11 @@
 {{- $values := .Values.connectors }}
 {{- $brokerSettings := .Values.settings | default dict }}
 {{- $hasWebhooks := include "tidemill.webhookReceiver" . }}
+{{- $generated := include "tidemill.generatedSecrets" . | fromJson }}
+{{- $sources := $values.envFrom | default list }}
+{{- $volumes := $values.extraVolumes | default list }}
+{{- $mounts := $values.extraVolumeMounts | default list }}
+{{- if $generated.users }}{{ $sources = prepend $sources (dict "secretRef" (dict "name" $name)) }}{{ end }}
 
 {{- /* `tidemill connectors` reads no configuration file, so its settings are flags. */}}
 {{- $flags := dict "metrics-addr" "[::]:9601" "connectors" (ternary (list "rest") list (not (empty $values.rest))) }}
@@ -13,8 +18,12 @@
 {{- end }}
 {{- with get $brokerSettings "time-zone" }}{{ $_ := set $flags "time-zone" . }}{{ end }}
 {{- /* Unlike --address, --http-address lets the process start before the brokers. */}}
-{{- $scheme := ternary "http" "https" (empty (or .Values.tls.secret (get $brokerSettings "tls-cert"))) }}
-{{- $_ := set $flags "http-address" (printf "%s://%s:9600" $scheme (include "tidemill.name" .)) }}
+{{- $_ := set $flags "http-address" (printf "%s://%s:9600" (include "tidemill.scheme" .) (include "tidemill.name" .)) }}
+{{- with $generated.tls }}
+{{- $_ := set $flags "ca" "/etc/tidemill/broker-ca/ca.crt" }}
+{{- $volumes = append $volumes (dict "name" "broker-ca" "secret" (dict "secretName" . "items" (list (dict "key" "ca.crt" "path" "ca.crt")))) }}
+{{- $mounts = append $mounts (dict "name" "broker-ca" "mountPath" "/etc/tidemill/broker-ca") }}
+{{- end }}
 {{- range $flag, $value := $values.settings }}
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $flags $flag $value }}{{ end }}
 {{- end }}
@@ -78,7 +87,7 @@ spec:
           {{- with $values.env }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
-          {{- with $values.envFrom }}
+          {{- with $sources }}
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
@@ -108,10 +117,10 @@ spec:
           {{- end }}
           securityContext: {{- include "tidemill.containerSecurityContext" . | nindent 12 }}
           resources: {{- toYaml ($values.resources | default dict) | nindent 12 }}
-          {{- with $values.extraVolumeMounts }}
+          {{- with $mounts }}
           volumeMounts: {{- toYaml . | nindent 12 }}
           {{- end }}
-      {{- with $values.extraVolumes }}
+      {{- with $volumes }}
       volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
 ---

@@ -9,7 +9,11 @@ kind: Ingress
 metadata:
   name: {{ $name }}-{{ $kind }}
   labels: {{- include "tidemill.labels" $ | nindent 4 }}
-  {{- with include "tidemill.strings" $ingress.annotations }}
+  {{- $annotations := deepCopy ($ingress.annotations | default dict) }}
+  {{- if and (ne $kind "webhooks") (eq (include "tidemill.scheme" $) "https") }}
+  {{- $annotations = merge $annotations (dict "nginx.ingress.kubernetes.io/backend-protocol" (ternary "GRPCS" "HTTPS" (eq $kind "grpc"))) }}
+  {{- end }}
+  {{- with include "tidemill.strings" $annotations }}
   annotations: {{- . | nindent 4 }}
   {{- end }}
 spec:

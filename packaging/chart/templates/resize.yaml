@@ -67,6 +67,7 @@ data: {state: checked}
 {{- end }}
 {{- end }}
 {{- if $runsJob }}
+{{- $generated := include "tidemill.generatedSecrets" . | fromJson }}
 ---
 # Partitions leave a broker before its pod is removed, and move to a new one after it was created.
 apiVersion: batch/v1
@@ -94,8 +95,10 @@ spec:
           args:
             - cluster
             - change
-            {{- $isPlain := empty (or .Values.tls.secret (get (.Values.settings | default dict) "tls-cert")) }}
-            - --http-address={{ ternary "http" "https" $isPlain }}://{{ $name }}-0.{{ include "tidemill.podDomain" . }}:9600
+            - --http-address={{ include "tidemill.scheme" . }}://{{ $name }}-0.{{ include "tidemill.podDomain" . }}:9600
+            {{- if $generated.tls }}
+            - --ca=/etc/tidemill/tls/ca.crt
+            {{- end }}
             - --brokers={{ $size.pods }}
             {{- if lt (int $size.factor) $formerFactor }}
             - --replication-factor={{ $size.factor }}
@@ -108,10 +111,12 @@ spec:
           {{- with (.Values.resizeJob).env }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
-          {{- with (.Values.resizeJob).envFrom }}
+          {{- $sources := (.Values.resizeJob).envFrom | default list }}
+          {{- if $generated.users }}{{ $sources = prepend $sources (dict "secretRef" (dict "name" (printf "%s-admin" $name))) }}{{ end }}
+          {{- with $sources }}
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}
-          {{- with .Values.tls.secret }}
+          {{- with .Values.tls.secret | default $generated.tls }}
           volumeMounts:
             - {name: tls, mountPath: /etc/tidemill/tls}
       volumes:

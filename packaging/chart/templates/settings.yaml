@@ -1,21 +1,25 @@
 {{- /* All settings go through one dictionary, because TOML does not allow a key twice. .Values.settings takes precedence. */ -}}
 {{- $all := dict "cluster-name" (include "tidemill.name" .) }}
 {{- $size := include "tidemill.size" . | fromJson }}
-{{- if .Values.tls.secret }}
+{{- $secrets := include "tidemill.secrets" . | fromJson }}
+{{- if $secrets.tls }}
 {{- $_ := set $all "tls-cert" "/etc/tidemill/tls/tls.crt" }}
 {{- $_ := set $all "tls-key" "/etc/tidemill/tls/tls.key" }}
 {{- end }}
-{{- if include "tidemill.peerTlsSecret" . }}
+{{- if get $secrets "peer-tls" }}
 {{- $_ := set $all "peer-tls-cert" "/etc/tidemill/peer-tls/tls.crt" }}
 {{- $_ := set $all "peer-tls-key" "/etc/tidemill/peer-tls/tls.key" }}
 {{- $_ := set $all "peer-tls-ca" "/etc/tidemill/peer-tls/ca.crt" }}
 {{- end }}
-{{- if .Values.users.secret }}
-{{- $_ := set $all "auth" "basic" }}
+{{- with include "tidemill.auth" . }}{{ $_ := set $all "auth" . }}{{ end }}
+{{- if $secrets.users }}
 {{- $_ := set $all "users-file" "/etc/tidemill/users/users.toml" }}
 {{- end }}
-{{- if get (.Values.settings | default dict) "oidc-issuer" }}
-{{- $_ := set $all "auth" "oidc" }}
+{{- if get $secrets "backup-key" }}
+{{- $_ := set $all "backup-key-file" "/etc/tidemill/backup-key/backup.key" }}
+{{- if get (.Values.settings | default dict) "backup-store" }}
+{{- $all = merge $all (dict "backup-log" true "backup-interval-seconds" 3600 "backup-retention-seconds" 604800) }}
+{{- end }}
 {{- end }}
 {{- if gt (int $size.initialBrokers) 1 }}
 {{- $_ := set $all "await-bootstrap" true }}
@@ -40,6 +44,8 @@
 {{- $_ := set $all $name $value }}
 {{- end }}
 {{- end }}
+{{- /* These two are variables of the pods, because a broker of 0.5 that restarts during the upgrade would refuse the keys. */ -}}
+{{- $all = omit $all "tls" "peer-tls" }}
 {{- /* The chart adds to these two lists, instead of being overridden by them. */ -}}
 {{- if eq $receiver "brokers" }}
 {{- $_ := set $all "connectors" (append (get $all "connectors" | default list | toStrings) "webhook" | uniq) }}

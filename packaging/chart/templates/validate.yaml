@@ -22,10 +22,32 @@
   {{- fail "settings.stop-patience-seconds cannot be used; set upgradePatienceSeconds instead" }}
 {{- end }}
 
-{{- $volumes := list "data" "settings" }}
-{{- range $name, $secret := dict "tls" .Values.tls.secret "peer-tls" (include "tidemill.peerTlsSecret" .) "users" .Values.users.secret }}
-  {{- if $secret }}{{ $volumes = append $volumes $name }}{{ end }}
+{{- $secrets := include "tidemill.secrets" . | fromJson }}
+{{- range $name, $value := dict "tls" "tls" "peer-tls" "peerTls" }}
+  {{- $choice := get $settings $name }}
+  {{- if and (hasKey $settings $name) (not (has (kindOf $choice) (list "bool" "invalid"))) }}
+    {{- fail (printf "settings.%s must be true or false" $name) }}
+  {{- end }}
+  {{- if and (eq (toString $choice) "false") (or (get $secrets $name) (get $settings (print $name "-cert"))) }}
+    {{- fail (printf "settings.%s=false cannot be combined with %s.secret or settings.%s-cert" $name $value $name) }}
+  {{- end }}
 {{- end }}
+{{- $hasPeerTls := not (empty (include "tidemill.hasPeerTls" .)) }}
+{{- if and (get $settings "peer-tls") (not $hasPeerTls) }}
+  {{- fail "settings.peer-tls=true needs peerTls.secret or peerTls.generate" }}
+{{- end }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "tidemill.name" .) }}
+{{- /* The missing secret of a cluster without TLS has its own refusal, which names all missing values. */}}
+{{- $generated := include "tidemill.generatedSecrets" . | fromJson }}
+{{- $isMissing := and (get $generated "peer-tls") (not (lookup "v1" "Secret" .Release.Namespace (get $generated "peer-tls"))) }}
+{{- if and (gt (int $size.installedPods) 1) (dig "status" "readyReplicas" 0 $set) (not $isMissing) }}
+  {{- $installed := dig "data" "tidemill.toml" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "tidemill.name" .)) }}
+  {{- if ne $hasPeerTls (regexMatch `(?m)^peer-tls-cert = ` $installed) }}
+    {{- fail "TLS between brokers cannot be turned on or off in a rolling restart; keep peerTls and settings.peer-tls as they were, or uninstall the release and install it again, which keeps its volumes" }}
+  {{- end }}
+{{- end }}
+
+{{- $volumes := concat (list "data" "settings") (keys $secrets) }}
 {{- include "tidemill.validatePod" (dict "values" .Values "prefix" "" "volumes" $volumes) }}
 
 {{- if eq $receiver "brokers" }}
@@ -73,7 +95,7 @@
       {{- fail "the REST connector needs its destinations in connectors.settings.connector-allow; or set connectors.rest=false" }}
     {{- end }}
     {{- $credentials := pick $variables "TIDEMILL_PASSWORD" "TIDEMILL_TOKEN" "TIDEMILL_CLIENT_SECRET" "TIDEMILL_CLIENT_CERT" }}
-    {{- if and (has $auth (list "basic" "oidc")) (not (or $credentials (get $own "client-cert"))) }}
+    {{- if and (has $auth (list "basic" "oidc")) (not (or $credentials $generated.users (get $own "client-cert"))) }}
       {{- fail "the brokers require authentication, so the connectors need credentials in connectors.env or connectors.envFrom" }}
     {{- end }}
   {{- end }}
@@ -98,8 +120,9 @@
     {{- if and (eq $kind "webhooks") (not $receiver) }}
       {{- fail "ingress.webhooks requires webhooks.enabled" }}
     {{- end }}
-    {{- if and (ne $kind "webhooks") (not $auth) }}
-      {{- fail (printf "ingress.%s would expose the API without authentication; set users.secret or settings.oidc-issuer, or accept this with settings.auth=none" $kind) }}
+    {{- $needsTls := and (ne $kind "webhooks") (ne $auth "none") (eq (include "tidemill.scheme" $) "https") }}
+    {{- if and $needsTls (not (or $ingress.tlsSecret $ingress.externalTls)) }}
+      {{- fail (printf "ingress.%s would accept passwords and tokens without TLS; set ingress.%s.tlsSecret, or ingress.%s.externalTls=true if TLS is configured in another way" $kind $kind $kind) }}
     {{- end }}
   {{- end }}
 {{- end }}
