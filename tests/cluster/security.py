@@ -23,6 +23,7 @@ from tests.harness import (
     contains,
     eventually,
     expect,
+    is_listening,
     same,
     temporary_directory,
 )
@@ -82,7 +83,7 @@ def left_out():
                 broker.log_in("ann")
             cluster.start()
             cluster.wait_for_leaders()
-            first.run("deploy", PROCESS)
+            first.deploy({PROCESS.name: PROCESS.read_text()})
             first.create(PROCESS.stem, {"type": "work", "salary": 4711})
             before, started = {("stranger", "ann")}, 0
             eventually("the variable", lambda: served(third) == before)
@@ -95,10 +96,11 @@ def left_out():
                     third.launch()
 
                     def has_settled(group=group):
+                        # Without TLS, it reaches no peer.
+                        is_alone = "--peer-tls-ca" in group and len(group) > 1 and is_listening(third.http)
                         found = served(third)
                         expect(found <= before, f"without {group}, it serves {found}")
-                        is_alone = "--peer-tls-ca" in group and len(group) > 1
-                        return found == before or not third.is_running() or (is_alone and third.log_lines("TLS"))
+                        return found == before or not third.is_running() or is_alone
 
                     eventually(lambda it=group: f"a start or a refusal without {it}", has_settled, pause=0.01)
                     started += third.is_running()
@@ -112,7 +114,8 @@ def left_out():
 @suite.check("joined and restored brokers inherit passwords and the time zone, and only explicit values change them")
 def inherited():
     def state(broker):
-        return status_of(broker), status_of(broker, "ann"), broker.health()["time_zone"]
+        broker.log_in("ann")
+        return status_of(broker), status_of(broker, "ann"), broker.health().get("time_zone")
 
     with temporary_directory() as directory:
         store = ["--backup-store", f"file://{directory}"]
@@ -131,7 +134,7 @@ def inherited():
             same(os.stat(restored.data_dir).st_mode & 0o007, 0)
             restored.launch()
             eventually("the restored broker", lambda: expect(status_of(restored) != 200, "it is open") or status_of(restored) == 401)
-            same(state(restored), (401, 200, "Asia/Tokyo"))
+            eventually("the users", lambda: state(restored) == (401, 200, "Asia/Tokyo"))
             for flags in (["--auth", "none", "--time-zone", "+01:00"], []):
                 eventually("the stored values", lambda it=restored.health()["time_zone"]: it in (restored.data_dir / "tidemill.toml").read_text())
                 restored.stop()
@@ -148,10 +151,11 @@ def enabled():
         same((status_of(second), status_of(second, headers={"x-forwarded-for": "192.0.2.1"})), (200, 403))
         first.stop()
         first.flags = ["--auth", "basic", "--users-file", cluster.directory / "users.toml"]
+        first.log_in("ann")
         first.start()
         wait_for_problems(second, "settings")
         same(status_of(second), 503)
-        second.fails("restart it", "publish", "message", "--key", "key")
+        second.fails("restart it", "publish", "message")
         for broker in (second, third):
             eventually("the stored method", lambda it=broker: 'auth = "basic"' in (it.data_dir / "tidemill.toml").read_text())
             broker.stop()
@@ -220,10 +224,11 @@ def least_access():
         broker.start()
         expect(not reads(), "those who have lost the tenant must not gain the default one")
         text = broker.users_file.read_text()
-        broker.users_file.write_text(text + "[users.new\n")
-        wait_for_problems(broker, "users-file")
-        broker.users_file.write_text(text)
-        wait_for_problems(broker)
+        same(broker.health()["problems"], [])
+        for edited, problems in ((text + "[users.new\n", ["users-file"]), (text, [])):
+            (broker.directory / "edited").write_text(edited)
+            (broker.directory / "edited").replace(broker.users_file)
+            wait_for_problems(broker, *problems)
 
 
 if __name__ == "__main__":

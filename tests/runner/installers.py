@@ -125,7 +125,7 @@ def java_program(prefix: Path, source: Path, pom: Path, selection: str) -> None:
 
 def java_client(prefix: Path, pom: Path) -> None:
     """Fills Maven's local repository, by a run that selects no test."""
-    download(*MAVEN, "-f", pom, f"-Doutput.folder={prefix}", "test", "-Dtest=None", "-Dsurefire.failIfNoSpecifiedTests=false")
+    download(*MAVEN, "-f", pom, f"-Doutput.folder={prefix}", "test", "-Dtest=*#none", "-Dsurefire.failIfNoSpecifiedTests=false")
 
 
 def go_client(prefix: Path, lock: Path, zbctl: str) -> None:

@@ -338,6 +338,7 @@ def compatibility() -> Iterator[Step]:
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
     yield replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), is_exclusive=True)
+    yield replace(shared("findings/exposure", "findings/run.py", timed.parent / "exposure"), needs=["root", "ip"])
     yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield shared("findings/moving", "findings/run.py", timed.parent / "moving")

@@ -34,6 +34,9 @@ You can specify each setting in three ways. If a setting appears in more than on
 [Sinks](../export/README.md) are defined in `[sinks.NAME]` tables, which exist only in the file. So are
 [global task listeners](../use/task-listeners.md#global-listeners), in `[global-task-listeners.ID]` tables.
 
+Relative paths start at the working directory. In a file with the key `base-dir`, they start at that directory, which is
+relative to the file.
+
 `tidemill init` writes a configuration file that documents every setting. In the file, a comma-separated list is written
 as an array, such as `contact-points = [\"a:26502\", \"b:26502\"]`.
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
+use tidemill_record::DEFAULT_TENANT;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{TopicStage, partition_of_key, slots};
 
@@ -193,6 +194,7 @@ pub struct TopicDirectory {
     capacity: Option<Capacity>,
     settings: Arc<SharedSettings>,
     problems: Problems,
+    has_had_tenant: AtomicBool,
     is_complete: AtomicBool,
     may_have_host_limits: AtomicBool,
 }
@@ -214,6 +216,7 @@ impl TopicDirectory {
             capacity: None,
             settings: Arc::default(),
             problems: Problems::default(),
+            has_had_tenant: AtomicBool::new(false),
             is_complete: AtomicBool::new(true),
             may_have_host_limits: AtomicBool::new(true),
         }
@@ -245,6 +248,11 @@ impl TopicDirectory {
     /// The settings that must be the same on all brokers.
     pub fn settings(&self) -> &SharedSettings {
         &self.settings
+    }
+
+    /// Whether any topic, even a deleted one, belongs to another tenant than the default one.
+    pub fn has_had_tenant(&self) -> bool {
+        self.has_had_tenant.load(Ordering::Acquire)
     }
 
     /// The broker's problems, which its gateway can report too.
@@ -286,6 +294,9 @@ impl TopicDirectory {
     /// the directory has changed.
     pub fn put(&self, mut range: Topic) -> bool {
         assert!(range.end() <= PARTITION_COUNT_MAX as u32 + 1, "partition ids are limited");
+        if !["", DEFAULT_TENANT].contains(&range.tenant.as_str()) {
+            self.has_had_tenant.store(true, Ordering::Release);
+        }
         if range.is_deleted() {
             range.range().for_each(|id| self.deleted[id as usize].store(true, Ordering::Release));
         }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::auth::Principal;
 use tidemill_cluster::{Problem, TenantFallback, TopicDirectory};
 use tidemill_core::ids::PartitionId;
-use tidemill_identity::TenantScope;
 use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
 use tidemill_record::frame::encoded;
 use tidemill_record::query::response::IdentityRows;
@@ -106,11 +105,7 @@ impl<G: StoreGateway> Store for IdentityStore<G> {
         let topics = self.0.topics();
         match topics.settings().current().default_tenant_fallback {
             TenantFallback::True => Some(true),
-            TenantFallback::Auto
-                if topics.topics().iter().all(|it| TenantScope::default().contains(&it.tenant)) =>
-            {
-                None
-            }
+            TenantFallback::Auto if !topics.has_had_tenant() => None,
             TenantFallback::Auto | TenantFallback::False => Some(false),
         }
     }

@@ -164,7 +164,10 @@ impl Identity {
         let provider = provider.map(|settings| Provider::start(settings, clock.clone())).transpose()?;
         let (store, local_copy) = replication.map(|it| (it.store, LocalCopy::on_disk(it.local_copy))).unzip();
         let sources = Arc::new(Sources::open(users, local_copy, clock.clone())?);
-        if provider.is_none() && sources.logins.directory().file().users.is_empty() {
+        if provider.is_none()
+            && sources.users_file().is_some()
+            && sources.logins.directory().file().users.is_empty()
+        {
             tracing::warn!(
                 "the users file has no users, so no one can log in unless the cluster already has some; add a user \
                  with `tidemill user add`"
