@@ -14,7 +14,8 @@ from .facts import Release, fail
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 USER = 10001
 DATA = "var/lib/tidemill"
-# Clients come from other containers. Logins and TLS are for whoever publishes the ports.
+# Clients come from other containers. `tidemill start` refuses these addresses without authentication and TLS, or an opt-out,
+# which only the operator may give.
 ENVIRONMENT = {
     "PATH": "/usr/bin",
     "TIDEMILL_GRPC_ADDR": "0.0.0.0:26500",

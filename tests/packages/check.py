@@ -271,7 +271,7 @@ def wheel(out, processor):
 
 
 def image(out, processor):
-    output = run_image(out, processor, "tidemill")
+    output = run_image(out, processor, "tidemill", "TIDEMILL_AUTH=none")
     assert "HEALTHY" in output and output.endswith("403\n403\n"), output
 
 
@@ -302,14 +302,14 @@ def unpack_image(file, processor, folder):
         return json.load(blob(manifest["config"]))["config"]
 
 
-def run_image(out, processor, name):
+def run_image(out, processor, name, *variables):
     """Uses an image as Camunda Process Test does, with nothing else in the root."""
     (file,) = out.glob(f"{name}-[0-9]*-image.tar")
     with tempfile.TemporaryDirectory() as folder:
         config = unpack_image(file, processor, folder)
         user = config["User"].split(":")[0]
         words = " ".join(config["Entrypoint"])
-        settings = shlex.join([*config["Env"], *PROCESS_TEST_ENVIRONMENT])
+        settings = shlex.join([*config["Env"], *PROCESS_TEST_ENVIRONMENT, *variables])
         script = f"""
 ip link set lo up; root=$1 chroot=$(command -v chroot); mkdir -p "$root/proc"; mount -t proc proc "$root/proc"
 enter() {{ exec env -i {settings} "$chroot" --userspec={user}:{user} "$root" {words} "$@"; }}

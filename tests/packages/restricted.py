@@ -243,7 +243,10 @@ def image_denies(_):
 
 def image_defaults(directory):
     with Broker(addresses=[f"127.0.0.1:{port}" for port in (26500, 9600, 8080)], start=False) as broker:
-        broker.process = launchers.launch(json.loads((directory / "command.json").read_text()), {}, broker.log_path)
+        command = json.loads((directory / "command.json").read_text())
+        same(launchers.launch(command, {}, broker.log_path).wait(TIMEOUT_SECONDS), 10)
+        contains(broker.log(), "--auth none")
+        broker.process = launchers.launch(command, {"TIDEMILL_AUTH": "none"}, broker.log_path)
         broker.wait_until_ready()
         complete_order(broker)
         broker.stop()
@@ -258,7 +261,7 @@ KINDS = {
     "image": (unpacked_image, {
         "a broker has an arbitrary user, and adapts to the limits of its cgroup": image_limits,
         "io_uring is denied, and the root is read-only": image_denies,
-        "the image's own command and volume run an order": image_defaults,
+        "the image's own command is refused until it has a choice of authentication, and then runs an order": image_defaults,
     }),
 }
 
