@@ -442,7 +442,7 @@ def defaults():
             Api(address, headers, tls).post("jobs/activation", activation, 401)
         grpc, http = (pods.service(NAME, port) for port in ("grpc", "http"))
         trust = {"TIDEMILL_CA": variables["TIDEMILL_CA"]}
-        for scheme, credentials, error in (("https", variables, ""), ("https", trust, "authentication is required"), ("http", variables, "transport error")):
+        for scheme, credentials, error in (("https", variables, ""), ("https", trust, "authentication is required"), ("http", variables, "if the broker uses TLS")):
             addresses = [f"--address={scheme}://{grpc}", f"--http-address={scheme}://{http}"]
             done = run("publish", "ping", "--correlation-key", 1, *addresses, variables=credentials)
             expect(bool(done.returncode) == bool(error) and error in done.stderr, done.stdout + done.stderr)
