@@ -152,6 +152,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
                     users.change(name, &UserChange { password: Some(password), ..UserChange::default() })
                 })?;
             } else {
+                check_password_transport(&target.connection)?;
                 let path = format!("/users/{}/password", in_query(name));
                 target.connection.put_body::<()>(&path, &PasswordReset { password })?;
             }
@@ -179,10 +180,15 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
     }
 }
 
+fn check_password_transport(connection: &Connection) -> Result<(), CliError> {
+    connection.given_addresses().iter().try_for_each(crate::login::check_encryption).map_err(CliError::Other)
+}
+
 fn add(Add { name, role, group, tenant, password_stdin, password, target }: &Add) -> Result<(), CliError> {
     let password = password_stdin.then(|| password.read()).transpose()?;
     let tenants = (!tenant.is_empty()).then(|| tenant.clone());
     let Some(path) = &target.users_file else {
+        password.iter().try_for_each(|_| check_password_transport(&target.connection))?;
         let user =
             NewUser { name: name.clone(), password, roles: role.clone(), groups: group.clone(), tenants };
         let created: UserCreation = target.connection.post_body("/users", &user)?;

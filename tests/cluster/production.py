@@ -39,7 +39,7 @@ def page():
         options = {"cwd": directory, "env": inherited_environment() | {"PATH": path}, "text": True}
 
         def local(text):
-            return re.sub(r"10\.0\.0\.1(\d)", lambda it: network.address(int(it[1])), text).replace("/mnt/shared", str(directory))
+            return re.sub(r"10\.0\.0\.1(\d)", lambda it: network.address(int(it[1])), text).replace("/mnt", str(directory))
 
         def shell(script, succeeds=True):
             done = subprocess.run(["bash", "-ec", local(script)], capture_output=True, timeout=300, check=False, **options)

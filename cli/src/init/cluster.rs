@@ -104,6 +104,7 @@ fn check(hosts: &Hosts, given: &Settings) -> Result<(), CliError> {
         "tls-key",
         "tls-client-ca",
         "standby-of",
+        "backup-key-file",
     ];
     let table = super::table_of(given)?;
     match generated.iter().find(|name| table.contains_key(**name)) {

@@ -87,7 +87,8 @@ impl Session {
     }
 }
 
-fn check_encryption(broker: &BrokerAddress) -> Result<(), String> {
+/// Refuses to send a secret to another machine in clear text, unless the address asks for that.
+pub fn check_encryption(broker: &BrokerAddress) -> Result<(), String> {
     if !broker.is_clear_text_by_default() {
         return Ok(());
     }

@@ -7,7 +7,7 @@ mod stored;
 mod tls;
 mod token;
 
-pub use credentials::{HEADING, Login};
+pub use credentials::{HEADING, Login, check_encryption};
 
 use clap::Args;
 use serde_json::json;

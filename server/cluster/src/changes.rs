@@ -92,10 +92,17 @@ impl ClusterView {
         if let Some(name) = request.topic.as_ref().filter(|name| topics.iter().all(|it| it.name != **name)) {
             return Err(ChangeError::Invalid(format!("the topic '{name}' does not exist")));
         }
-        // A single broker had no choice of a factor.
-        let default_factor = (brokers.len() as u32).min(crate::REPLICATION_FACTOR_DEFAULT);
-        let is_first_growth = placement.brokers().len() == 1 && brokers.len() > 1;
-        change_factors(&mut layout, &topics, request, is_first_growth.then_some(default_factor))?;
+        change_factors(&mut layout, &topics, request)?;
+        if request.replication_factor.or(request.min_replication_factor).is_none() {
+            // These topics have as many replicas as the cluster has allowed so far.
+            let (before, after) = (placement.brokers().len() as u32, brokers.len() as u32);
+            let factor = after.min(crate::REPLICATION_FACTOR_DEFAULT);
+            for topic in topics.iter().filter(|_| before < factor) {
+                if layout.factor(topic.first(), topic.replication_factor) == before {
+                    set_factor(&mut layout, topic, factor);
+                }
+            }
+        }
         if brokers == placement.brokers() && layout == *placement.layout() {
             return Ok(None);
         }
@@ -277,14 +284,8 @@ impl ClusterView {
     }
 }
 
-fn change_factors(
-    layout: &mut Layout,
-    topics: &[Topic],
-    request: &ChangeRequest,
-    default_min: Option<u32>,
-) -> Result<(), ChangeError> {
+fn change_factors(layout: &mut Layout, topics: &[Topic], request: &ChangeRequest) -> Result<(), ChangeError> {
     let (factor, may_lower) = match (request.replication_factor, request.min_replication_factor) {
-        (None, None) if let Some(factor) = default_min => (factor, false),
         (None, None) => return Ok(()),
         (Some(factor), None) => (factor, true),
         (None, Some(factor)) => (factor, false),

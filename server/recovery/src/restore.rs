@@ -104,7 +104,12 @@ fn contents(path: &Path) -> Result<Vec<PathBuf>, BackupError> {
 pub fn require_empty(path: &Path) -> Result<(), BackupError> {
     let Some(name) = contents(path)?.into_iter().next() else { return Ok(()) };
     let name = name.file_name().unwrap_or_default().to_string_lossy();
-    Err(Setting(format!("the data directory {} is not empty (it contains {name})", path.display())))
+    let contents = match tidemill_directory::stored_identity(path).is_some_and(|it| it.is_candidate()) {
+        true => "its broker has never belonged to a cluster, so you can stop it and delete the contents"
+            .to_owned(),
+        false => format!("it contains {name}"),
+    };
+    Err(Setting(format!("the data directory {} is not empty ({contents})", path.display())))
 }
 
 /// Prepares a directory that is new, empty or left by an unfinished restore, and refuses any other. Returns the token

@@ -104,9 +104,26 @@ impl<G: StoreGateway> Store for IdentityStore<G> {
     fn tenant_fallback(&self) -> Option<bool> {
         let topics = self.0.topics();
         match topics.settings().current().default_tenant_fallback {
+            TenantFallback::Auto if topics.settings().lacks_tenant_fallback() => Some(true),
             TenantFallback::True => Some(true),
             TenantFallback::Auto if !topics.has_had_tenant() => None,
             TenantFallback::Auto | TenantFallback::False => Some(false),
+        }
+    }
+
+    fn note_tenants(&self, has_several: &dyn Fn() -> bool) {
+        let topics = self.0.topics();
+        // The callers of a cluster that has had several tenants under an earlier release may depend on the fallback.
+        if topics.settings().lacks_tenant_fallback()
+            && topics.is_complete()
+            && !topics.settings().current().is_pending
+        {
+            let is_kept = has_several() || topics.has_had_tenant();
+            topics.settings().choose_tenant_fallback(if is_kept {
+                TenantFallback::True
+            } else {
+                TenantFallback::Auto
+            });
         }
     }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tidemill_cluster::{AuthChoice, ClientAuthChoice, TopicDirectory, topics_file};
+use tidemill_cluster::{AuthChoice, ClientAuthChoice, ClusterSettings, TopicDirectory, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::IdentityStore;
@@ -45,18 +45,26 @@ fn unexpected(setting: &'static str, range: &str) -> ConfigError {
 impl SecurityConfig {
     /// What is not given is taken from the data directory. Defaults that depend on other settings are added to `settings`.
     pub(super) fn resolve(settings: &mut Settings) -> Result<Self, ConfigError> {
+        let data_dir = settings.data_dir();
         let record =
-            tidemill_directory::stored_identity(&settings.data_dir()).and_then(|it| it.bootstrap?.settings);
-        let stored = record.unwrap_or_default().settings();
+            tidemill_directory::stored_identity(&data_dir).and_then(|it| it.bootstrap).unwrap_or_default();
+        let texts = record.settings.map_or(record.overrides, |it| it.inherited);
+        let is_known = settings.shared.auth.is_some() || texts.contains_key("auth");
+        // Only brokers with authentication keep an audit log.
+        if !is_known && data_dir.join(tidemill_directory::AUDIT).exists() {
+            let range =
+                "given once, because an earlier release has protected this data without storing the method";
+            return Err(missing("auth", range));
+        }
+        let stored = ClusterSettings::of(&texts);
         let auth = settings.shared.auth.unwrap_or(stored.auth);
-        if settings.tls_client_ca.is_some() && auth == AuthChoice::None {
-            settings.shared.tls_client_auth.get_or_insert(ClientAuthChoice::Required);
+        let needs_certificates = settings.tls_client_ca.is_some() && auth == AuthChoice::None;
+        let default = if needs_certificates { ClientAuthChoice::Required } else { stored.tls_client_auth };
+        let client_auth = settings.shared.tls_client_auth.unwrap_or(default);
+        // The CA counts as a vote for certificates, unless the broker may still inherit a method.
+        if needs_certificates && is_known {
+            settings.shared.tls_client_auth = Some(client_auth);
         }
-        // Development mode serves proxies, such as those of remote editors.
-        if settings.development.is_some() && auth == AuthChoice::None {
-            settings.shared.auth = Some(auth);
-        }
-        let client_auth = settings.shared.tls_client_auth.unwrap_or(stored.tls_client_auth);
         let settings = &*settings;
         let logins = match (auth, settings.users_file.clone(), provider(settings)?) {
             (AuthChoice::Basic, None, _) if stored.auth != auth && !may_have_users(settings) => {

@@ -116,7 +116,9 @@ impl Clustering {
             view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.settings.zone.clone()),
         );
         view.settings().set_own(config.shared(super::sinks::history_mode(config, directory)?));
-        super::earlier_release::keep_tenant_fallback(config, directory, view.settings());
+        if config.settings.development.is_some() {
+            view.settings().serve_proxies();
+        }
         view.catalog().learn(directory.topics().iter().cloned());
         let (parts, handoffs, to_shards) = (Vec::new(), Vec::new(), Vec::new());
         let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(identity.node_id)).transpose()?;

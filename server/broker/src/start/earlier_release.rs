@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
 
-use tidemill_cluster::{Setting, SharedSettings, members_file};
+use tidemill_cluster::members_file;
 use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
@@ -62,15 +62,4 @@ pub(super) fn leave_behind(config: &Config, directory: &mut DataDirectory) -> Re
     directory.raise_level(level).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     tracing::info!("upgrading the data of release {}, which can no longer open it", identity.level);
     Ok(())
-}
-
-/// Lets a cluster that had several tenants before its upgrade keep the fallback to the default one, which its callers may need.
-pub(super) fn keep_tenant_fallback(config: &Config, directory: &DataDirectory, settings: &SharedSettings) {
-    let (identity, setting) =
-        (directory.identity(), Setting::named("default-tenant-fallback").expect("it is declared"));
-    let record = identity.bootstrap.as_ref().and_then(|it| it.settings.as_ref());
-    let is_stored = record.is_some_and(|it| it.inherited.contains_key(&setting.name()));
-    if identity.level < Level::LATEST && !is_stored && !identity.is_candidate() {
-        settings.assume(setting, if config.has_several_tenants() { "true" } else { "auto" });
-    }
 }

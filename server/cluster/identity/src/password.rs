@@ -55,9 +55,16 @@ impl HashedPassword {
     }
 }
 
-/// A parsed PHC string.
+/// The shortest password that a SHA-256 hash matches, because only a long, random one is safe with a fast hash.
+const RANDOM_PASSWORD_BYTES_MIN: usize = 32;
+
+/// A parsed hash.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct PasswordHash(phc::PasswordHash);
+pub(crate) enum PasswordHash {
+    Argon2(Box<phc::PasswordHash>),
+    /// The hexadecimal digits after `$sha256$`. It is for tools such as Helm, which cannot compute Argon2.
+    Sha256(String),
+}
 
 impl std::fmt::Debug for PasswordHash {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -73,9 +80,13 @@ static DUMMY_HASH: LazyLock<PasswordHash> = LazyLock::new(|| {
 
 impl PasswordHash {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let is_digest = |it: &&str| it.len() == 64 && it.bytes().all(|digit| digit.is_ascii_hexdigit());
+        if let Some(digits) = text.strip_prefix("$sha256$").filter(is_digest) {
+            return Ok(Self::Sha256(digits.to_ascii_lowercase()));
+        }
         let is_argon2 = text.starts_with("$argon2");
         let read = phc::PasswordHash::new(text).ok().filter(|hash| is_argon2 && hash.hash.is_some());
-        read.map(Self).ok_or_else(|| {
+        read.map(Box::new).map(Self::Argon2).ok_or_else(|| {
             "the password is not an Argon2 hash; set it with `tidemill user set-password`".to_owned()
         })
     }
@@ -83,8 +94,17 @@ impl PasswordHash {
 
 /// Without a hash, this returns false but takes just as long.
 pub(crate) fn verify_password(password: &[u8], hash: Option<&PasswordHash>) -> bool {
-    let is_match = Argon2::default().verify_password(password, &hash.unwrap_or(&DUMMY_HASH).0).is_ok();
-    is_match && hash.is_some()
+    match hash.unwrap_or(&DUMMY_HASH) {
+        PasswordHash::Argon2(expected) => {
+            Argon2::default().verify_password(password, &**expected).is_ok() && hash.is_some()
+        }
+        PasswordHash::Sha256(expected) => {
+            std::hint::black_box(verify_password(password, None));
+            let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, password);
+            let digits = String::from_iter(digest.as_ref().iter().map(|byte| format!("{byte:02x}")));
+            password.len() >= RANDOM_PASSWORD_BYTES_MIN && digits == *expected
+        }
+    }
 }
 
 /// Hashes a password with a random salt.
@@ -116,6 +136,15 @@ mod tests {
         assert!(verify_password(b"a secret", Some(&parsed)));
         assert!(!verify_password(b"A secret", Some(&parsed)));
         assert!(!verify_password(b"no such user", None), "the dummy hash never matches");
+    }
+
+    #[test]
+    fn a_sha256_hash_matches_only_a_long_password() {
+        let parse = |digits| PasswordHash::parse(&format!("$sha256${digits}"));
+        let long = parse("3ba3f5f43b92602683c19aee62a20342b084dd5971ddd33808d81a328879a547").unwrap();
+        let short = parse("61c60b487d1a921e0bcc9bf853dda0fb159b30bf57b2e2d2c753b00be15b5a09").unwrap();
+        assert!(verify_password(&[b'a'; 32], Some(&long)) && !verify_password(&[b'b'; 32], Some(&long)));
+        assert!(!verify_password(&[b'a'; 31], Some(&short)) && parse("3ba3").is_err());
     }
 
     #[test]

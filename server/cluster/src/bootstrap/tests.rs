@@ -1,5 +1,7 @@
 //! Runs candidates with restarts, lost disks and outdated gossip.
 
+use std::collections::BTreeSet;
+
 use tidemill_core::random::Random;
 
 use super::*;

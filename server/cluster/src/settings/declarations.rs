@@ -115,7 +115,7 @@ macro_rules! cluster_settings {
 
         impl ClusterSettings {
             /// Parses the text of each setting. A missing or unknown value gives the default.
-            pub(super) fn of(texts: &super::SettingValues) -> Self {
+            pub fn of(texts: &super::SettingValues) -> Self {
                 Self {
                     $($name: texts
                         .get(&stringify!($name).replace('_', "-"))

@@ -29,6 +29,7 @@ pub use values::{AuthChoice, ClientAuthChoice, DAYS_MAX, HistoryChoice, TenantFa
 pub const SINKS_ENTRY: &str = "sinks";
 /// The key in a broker's registration that lists the stored settings which it was not given.
 pub const INHERITS_KEY: &str = "inherits";
+const TENANT_FALLBACK: &str = "default-tenant-fallback";
 /// The metadata entry with the stored values.
 const STORED_ENTRY: &str = "inherited-settings";
 
@@ -43,13 +44,6 @@ pub struct SettingsRecord {
     pub flags: BTreeSet<String>,
     /// The cluster's values.
     pub inherited: SettingValues,
-}
-
-impl SettingsRecord {
-    /// The cluster's values with their types.
-    pub fn settings(&self) -> ClusterSettings {
-        ClusterSettings::of(&self.inherited)
-    }
 }
 
 /// Whether a broker's endpoints protect the data as well as the cluster requires.
@@ -177,9 +171,30 @@ impl SharedSettings {
         });
     }
 
-    /// Uses this value as the stored one, unless the cluster has another.
-    pub fn assume(&self, setting: &Setting, value: &str) {
-        self.change(|it| _ = it.stored.entry(setting.name()).or_insert_with(|| value.to_owned()));
+    /// Whether the cluster has no value for the fallback to the default tenant. Only one from an earlier release has none.
+    pub fn lacks_tenant_fallback(&self) -> bool {
+        let inputs = locked(&self.inputs);
+        matches!(inputs.knowledge, Knowledge::Copy | Knowledge::Enough)
+            && inputs.vote(Setting::named(TENANT_FALLBACK).expect("it is declared")).is_none()
+    }
+
+    /// Stores this fallback, unless the cluster has one.
+    pub fn choose_tenant_fallback(&self, value: TenantFallback) {
+        self.change(|it| {
+            _ = it.stored.entry(TENANT_FALLBACK.to_owned()).or_insert_with(|| value.to_string())
+        });
+    }
+
+    /// Lets proxies use this broker, even if nobody has chosen a protection.
+    pub fn serve_proxies(&self) {
+        self.change(|it| it.serves_proxies = true);
+    }
+
+    /// The values that a restored broker needs before it has the catalog: the overrides, and those that protect its endpoints.
+    pub fn for_restore(&self) -> SettingValues {
+        let mut values = self.current().texts();
+        values.retain(|name, _| Setting::named(name).is_some_and(|it| !it.is_online));
+        values.into_iter().chain(self.overrides()).collect()
     }
 
     /// Records that the broker knows more.
@@ -206,7 +221,8 @@ impl SharedSettings {
     }
 
     /// Replaces the overrides.
-    pub fn set_overrides(&self, values: SettingValues) {
+    pub fn set_overrides(&self, mut values: SettingValues) {
+        values.retain(|name, _| Setting::named(name).is_some_and(|it| it.is_online));
         self.change(|it| it.overrides = values);
     }
 
@@ -239,7 +255,7 @@ impl SharedSettings {
         // An entry cannot be empty, so an empty list is stored as a comma.
         let value =
             |it: &Setting| Some((it.name(), metadata.get(&it.entry())?.trim_end_matches(',').to_owned()));
-        self.set_overrides(Setting::ALL.iter().filter(|it| it.is_online).filter_map(value).collect());
+        self.set_overrides(Setting::ALL.iter().filter_map(value).collect());
         self.sinks_revision.store(metadata.revision_of(SINKS_ENTRY), Ordering::Relaxed);
         let has_job_policies = metadata.values().any(|entry| entry.name.starts_with(JOB_POLICY_ENTRIES));
         self.has_job_policies.store(has_job_policies, Ordering::Relaxed);
@@ -297,7 +313,7 @@ impl Catalog {
             serde_json::from_str(self.metadata().get(&registration_entry(broker))?).ok()?;
         // Release 0.5 also registers its default for the fallback, which must not count as a vote.
         if !values.contains_key("tls-client-auth") {
-            values.retain(|name, value| name != "default-tenant-fallback" || value != "true");
+            values.retain(|name, value| name != TENANT_FALLBACK || value != "true");
         }
         Some(values)
     }

@@ -27,6 +27,7 @@ pub(super) struct Inputs {
     pub knowledge: Knowledge,
     /// Whether the other members are those of the original of an isolated copy.
     pub is_isolated: bool,
+    pub serves_proxies: bool,
 }
 
 /// How much a broker knows of its cluster's settings.
@@ -55,7 +56,7 @@ impl Inputs {
     }
 
     /// The value without an override; `None` if no member has one.
-    fn vote(&self, setting: &Setting) -> Option<String> {
+    pub fn vote(&self, setting: &Setting) -> Option<String> {
         let name = setting.name();
         let stored = self.stored.get(&name);
         let votes = self.members().filter_map(|it| match flag_of(&name, it) {
@@ -142,7 +143,8 @@ impl Inputs {
             Knowledge::NoCluster => Access::NoCluster,
             Knowledge::Nothing => Access::Unknown,
             _ if inherited.iter().any(is_outdated) => Access::Outdated,
-            _ if flag_of("auth", &self.own).is_none()
+            _ if !self.serves_proxies
+                && flag_of("auth", &self.own).is_none()
                 && is_open("auth", "none")
                 && is_open("tls-client-auth", "optional") =>
             {

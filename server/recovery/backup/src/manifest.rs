@@ -153,7 +153,7 @@ pub struct BackupMetadata {
     /// The cluster and its ancestors. Releases up to 0.3 do not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
-    /// The overrides of its settings. A restored broker uses them until it has the catalog.
+    /// The overrides of its settings, and its authentication. A restored broker uses them until it has the catalog.
     #[serde(default, skip_serializing_if = "SettingValues::is_empty")]
     pub overrides: SettingValues,
     /// The cluster's name; empty when it has none.

@@ -374,7 +374,7 @@ impl Coordinator {
             covered_ms: Some(covered_ms),
             cluster_id: self.view.cluster_id(),
             lineage: Some(self.lineage()),
-            overrides: self.view.settings().overrides(),
+            overrides: self.view.settings().for_restore(),
             cluster_name: identity.cluster_name.clone(),
             partition_count: identity.partitions,
             replication_factor: identity.replication_factor,

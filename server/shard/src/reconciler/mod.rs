@@ -118,6 +118,8 @@ pub struct Reconciler {
     next_put_ns: u64,
     /// Whether the first settings that this process has received require a restart.
     must_restart: bool,
+    /// Whether the identity store had yet to choose the fallback to the default tenant in the last step.
+    lacks_fallback: bool,
     /// Whether the catalog was confirmed at the start of the last step.
     is_confirmed: bool,
     /// The revision of the metadata in the last step.
@@ -190,6 +192,7 @@ impl Reconciler {
             bootstrapped_ns: None,
             next_put_ns: 0,
             must_restart: false,
+            lacks_fallback: false,
             is_confirmed: false,
             metadata_revision: 0,
             placement: map.placement().clone(),
@@ -281,8 +284,8 @@ impl Reconciler {
                 return Ok(Progress::Waiting);
             }
             // A broker with peers checks again after `WATCH_INTERVAL` anyway.
-            let is_registered =
-                self.register(&metadata, environment)? && !lacks_ends || self.bootstrap.has_peers;
+            let is_registered = self.register(&metadata, environment)? && !lacks_ends && !self.lacks_fallback
+                || self.bootstrap.has_peers;
             return Ok(if is_registered && self.deleting.is_empty() && !has_losses {
                 Progress::Idle
             } else {

@@ -2,9 +2,11 @@
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, storable};
 use tidemill_cluster::{
-    Access, Knowledge, LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem,
+    Access, AuthChoice, Knowledge, LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem,
+    TenantFallback,
 };
 use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_core::level::Level;
 
 use super::{Environment, Reconciler};
 use crate::{ShardError, ShardOrder};
@@ -68,10 +70,20 @@ impl Reconciler {
         settings.set_overrides(record.overrides.clone());
         let stored = record.settings.clone().unwrap_or_default();
         settings.restore(&stored, bootstrap.has_peers, knowledge);
+        self.choose_tenant_fallback();
         let own = settings.own();
         let differs = |(name, value): &(&String, &String)| own.get(*name).is_some_and(|own| own != *value);
         for (name, value) in settings.effective().iter().filter(differs) {
             tracing::info!(setting = name, value, "using the cluster's value of a setting");
+        }
+    }
+
+    /// Gives a cluster the default fallback, unless it has users from an earlier release. For those, the identity store decides.
+    fn choose_tenant_fallback(&self) {
+        let (settings, current) = (self.view.settings(), self.view.settings().current());
+        let is_new = self.placement.level() == Level::LATEST && !self.bootstrap.restored;
+        if is_new || !current.is_pending && current.auth == AuthChoice::None {
+            settings.choose_tenant_fallback(TenantFallback::Auto);
         }
     }
 
@@ -87,6 +99,8 @@ impl Reconciler {
             view.settings().set_knowledge(Knowledge::Enough);
             self.must_restart = view.settings().access() == Access::Outdated;
         }
+        self.choose_tenant_fallback();
+        self.lacks_fallback = view.settings().lacks_tenant_fallback();
     }
 
     /// Copies the lineage and the settings to the data directory, and compares the members' settings.

@@ -7,6 +7,8 @@ use tidemill_identity::{Permission, Refusal, Requirement};
 
 use crate::thread_local;
 
+/// The wait for the settings ends before clients time out, so that they see the reason.
+const POLL_COUNT_MAX: usize = ClusterSettings::POLL_COUNT_MAX / 2;
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
@@ -25,7 +27,9 @@ pub fn try_access(
         _ if requirement == Requirement::Public => Some(Ok(())),
         Access::Local => Some(if is_proxied() { Err(Refusal::Proxied) } else { Ok(()) }),
         // These requests describe the broker, and end before it can join a cluster.
-        Access::NoCluster if requirement.permission() == Some(Permission::SystemRead) => Some(Ok(())),
+        Access::NoCluster if requirement.permission().is_none_or(|it| it == Permission::SystemRead) => {
+            Some(Ok(()))
+        }
         Access::NoCluster | Access::Unknown => None,
         Access::Outdated => Some(Err(Refusal::Unprotected(Access::OUTDATED))),
     }
@@ -36,7 +40,7 @@ pub fn try_access(
 /// # Errors
 /// The request must not be served.
 pub async fn access(requirement: Requirement, is_proxied: bool) -> Result<(), Refusal> {
-    for _ in 0..ClusterSettings::POLL_COUNT_MAX {
+    for _ in 0..POLL_COUNT_MAX {
         if let Some(decision) = try_access(requirement, || is_proxied) {
             return decision;
         }

@@ -180,6 +180,9 @@ impl Replicator {
     async fn synchronize(&self) -> Result<(), StoreError> {
         let poll = self.started_polls.fetch_add(1, Ordering::SeqCst) + 1;
         let pulled = self.pull().await;
+        if pulled.is_ok() {
+            self.store.note_tenants(&|| self.sources.logins.directory().tenants().len() > 1);
+        }
         let (fallback, inputs) = (self.store.tenant_fallback(), self.sources.inputs());
         self.store.report_users_file(inputs.file_error.or(inputs.conflict));
         if fallback != inputs.tenant_fallback {

@@ -57,6 +57,9 @@ pub trait Store: Send + Sync {
         None
     }
 
+    /// Reports whether the current directory names a tenant other than the default one.
+    fn note_tenants(&self, _has_several: &dyn Fn() -> bool) {}
+
     /// Reports why the users file is not in effect, or that it is.
     fn report_users_file(&self, _problem: Option<String>) {}
 
