@@ -11,7 +11,7 @@ from tests.broker.task_permissions import MODEL
 from tests.harness import PASSWORD, Api, Broker, Suite, contains, eventually, same
 
 suite = Suite("access")
-broker = Broker(partitions=1, users={"root": "--role admin"})
+broker = Broker(partitions=1, users={"root": "--role admin"}, flags=["--default-tenant-fallback"])
 ROLE = '[roles.orders]\npermissions = ["process:change@order*"]\n'
 
 
@@ -113,15 +113,13 @@ def errors():
     broker.fails(["blocked by incident", "'task'", "tidemill resolve"], "create", "order", "--result", "--timeout", 1)
 
 
-@suite.check("other users cannot enter the history and the audit log, even if an earlier release created them")
+@suite.check("other users cannot enter the data directory, even if an earlier release created it")
 def modes():
-    folders = [broker.data_dir / name for name in ("history", "audit")]
     broker.stop()
-    for folder in folders:
-        same(folder.stat().st_mode & 0o007, 0)
-        folder.chmod(0o755)
+    same([path for path in broker.data_dir.rglob("*") if path.stat().st_mode & 0o007], [])
+    broker.data_dir.chmod(0o755)
     broker.start()
-    same([folder.stat().st_mode & 0o777 for folder in folders], [0o750] * 2)
+    same(broker.data_dir.stat().st_mode & 0o777, 0o750)
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ CALLER = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xml
 USERS = {"ann": {"groups": ["managers"]}, "bob": {}, "zoe": {"groups": ["managers"]}, "foreign": {"tenants": ["acme"]},
          "eye": {"roles": ["reader"]}}
 suite = Suite("clerks")
-broker = Broker(users={"root": "--role admin"})
+broker = Broker(users={"root": "--role admin"}, flags=["--default-tenant-fallback=true"])
 
 
 def resources(process, task_extensions=None):

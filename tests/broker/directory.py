@@ -122,9 +122,9 @@ def concurrent_resignations():
                 cluster.brokers[statuses.index(409)].call("PUT", f"roles/admin/users/{names[statuses.index(204)]}")
 
 
-@suite.check("the fallback to the default tenant can be turned off, and the doctor recommends that once tenants exist")
+@suite.check("the fallback to the default tenant can be kept and turned off, which the doctor recommends once tenants exist")
 def tenant_fallback():
-    with Broker(partitions=1, users=ROOT_USER) as broker:
+    with Broker(partitions=1, users=ROOT_USER, flags=["--default-tenant-fallback=true"]) as broker:
 
         def is_recommended():
             addresses = ["--grpc-addr", broker.grpc, "--http-addr", broker.http, "--rest-addr", broker.rest]
@@ -150,7 +150,7 @@ def tenant_fallback():
         broker.run("config", "unset", "default-tenant-fallback")
         eventually("the flag's value", lambda: tenants_of(plain) == ["<default>"])
         broker.stop()
-        broker.flags.append("--default-tenant-fallback=false")
+        broker.flags.remove("--default-tenant-fallback=true")
         broker.start()
         same(tenants_of(plain), [])
 

@@ -162,7 +162,7 @@ def quota():
 
 @suite.check("documents need permissions, belong to a tenant, and are audited")
 def access():
-    users = {"root": "--role admin", "eye": "--role reader", "acme": "--role operator --tenant acme"}
+    users = {"root": "--role admin", "eye": "--role reader --tenant <default>", "acme": "--role operator --tenant acme"}
     with Broker(partitions=1, users=users) as broker:
         broker.run("topic", "create", "billing", "--tenant", "acme")
         root, eye, acme = (Documents(broker, name) for name in ("root", "eye", "acme"))

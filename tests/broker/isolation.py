@@ -618,7 +618,7 @@ def afterwards(world):
 
 def run(suite):
     """Runs the checks of a suite in a world with planted markers."""
-    broker = Broker(partitions=1, users={"root": "--role admin"})
+    broker = Broker(partitions=1, users={"root": "--role admin"}, flags=["--default-tenant-fallback"])
     text = broker.users_file.read_text()
     broker.users_file.write_text(text + USERS.replace("HASH", re.search(r'"\$argon2.*"', text)[0]))
     with broker:

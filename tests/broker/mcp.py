@@ -244,7 +244,7 @@ suite.check("a broker without authentication counts calls, and does not log them
 @suite.check("permissions, tenants and the audit log apply")
 def access():
     users = {"root": "--role admin", "eye": "--role reader", "acme": "--role operator --tenant acme"}
-    broker = Broker(partitions=1, flags=FLAGS, users=users)
+    broker = Broker(partitions=1, flags=[*FLAGS, "--default-tenant-fallback=true"], users=users)
     with broker.users_file.open("a") as file:
         file.write('[roles.reviewer]\npermissions = ["process:read@review", "process:start@review"]\n')
     add_user(broker.users_file, "clerk", "--role", "reviewer")

@@ -181,7 +181,7 @@ def rejections(broker: Broker) -> None:
 
 @suite.check("a dry run needs the permission and the tenant of the real operation, and is not audited")
 def permissions(_: Broker) -> None:
-    broker = Broker(users={"root": "--role admin", "eye": "--role reader", "acme": "--role operator --tenant acme"})
+    broker = Broker(users={"root": "--role admin", "eye": "--role reader --tenant <default>", "acme": "--role operator --tenant acme"})
     with broker.users_file.open("a") as file:
         file.write('[roles.own]\npermissions = ["process:change@mine"]\n')
     add_user(broker.users_file, "clerk", "--role", "own")

@@ -61,6 +61,7 @@ def ports(broker, folder):
         ["192.0.2.1", "--grpc-addr"],
         "--data-dir",
         folder / "port",
+        "--auth=none",
         "--grpc-addr",
         "192.0.2.1:26500",
         "--http-addr",

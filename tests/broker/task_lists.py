@@ -25,7 +25,7 @@ REQUEST = {
 USERS = {"ann": {"groups": ["managers"]}, "bob": {}, "Bob": {}, "zoe": {"groups": ["managers"]}, "gone": {},
          "foreign": {"tenants": ["acme"], "groups": ["abroad"]}, "eye": {"roles": ["reader"], "groups": ["readers"]}}
 suite = Suite("task_lists")
-broker = Broker(users={"root": "--role admin"}, flags=["--history-mask", "secret", "--history-leave-out", "scan"])
+broker = Broker(users={"root": "--role admin"}, flags=["--default-tenant-fallback=true", "--history-mask", "secret", "--history-leave-out", "scan"])
 
 
 def create(admin, process="open", **variables):

@@ -79,7 +79,7 @@ def await_user(brokers, name):
 
 
 def new_cluster(files, **options):
-    cluster = Cluster(partitions=1, **options)
+    cluster = Cluster(partitions=1, environment={"TIDEMILL_DEFAULT_TENANT_FALLBACK": "true"}, **options)
     for broker, text in zip(cluster.brokers, files):
         broker.users_file = cluster.directory / f"users-{broker.node}.toml"
         broker.users_file.write_text(text)

@@ -144,8 +144,11 @@ def lost_snapshots():
 def single_replica():
     with Cluster(2, partitions=1, replicas=1, start=False) as cluster:
         first, second = cluster.brokers
-        del first.membership["--replication-factor"]
         cluster.start()
+        cluster.wait_until_healthy()
+        first.stop()
+        del first.membership["--replication-factor"]
+        first.start()
         cluster.wait_until_healthy()
         contains(first.run("status").stderr, "warning: the replication factor is 1")
         contains(first.log(), "the replication factor is 1")

@@ -122,7 +122,7 @@ class Broker(Api):
         environment = inherited_environment() | {"TIDEMILL_REST_ADDR": self.rest} | self.environment
         flags = [str(it) for it in self.flags]
         for flag, value in itertools.pairwise(flags):
-            if self.creates_store and flag == "--backup-store" and value.startswith("file://") and not (self.data_dir / "tidemill.toml").exists():
+            if self.creates_store and flag == "--backup-store" and value.startswith(("file://", "/")) and not (self.data_dir / "tidemill.toml").exists():
                 with contextlib.suppress(OSError):
                     Path(value.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
         if not self.http.startswith(("127.", "localhost", "[::1]")):

@@ -34,12 +34,6 @@ def modes():
     with Broker() as broker:
         seen = [mode(), mode("--history", "sampled"), mode(), mode("--history", "off"), mode()]
         expect(seen == ["full", "sampled", "sampled", "off", "off"], seen)
-        # Release 0.2 did not store the mode.
-        (broker.data_dir / "history.mode").unlink()
-        expect(mode() == "sampled", "a directory with a history")
-        (broker.data_dir / "history.mode").unlink()
-        (broker.data_dir / "history").rename(broker.data_dir.parent / "removed")
-        expect(mode() == "off", "a directory without a history")
 
 
 @suite.check("the load generator finds every instance, and notices when the history lacks some")

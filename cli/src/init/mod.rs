@@ -157,7 +157,8 @@ fn example(name: &str, argument: &Arg) -> String {
         _ => "name",
     };
     let store = if name == "document-store" { "file:///mnt/documents" } else { "file:///mnt/backups" };
-    let values = [default, Some(usual), Some(store), Some("1"), Some("false")];
+    let choice = argument.get_possible_values().last().map(|it| it.get_name().to_owned());
+    let values = [default, choice.as_deref(), Some(usual), Some(store), Some("1"), Some("false")];
     values.into_iter().flatten().find_map(|text| accepted(name, text)).unwrap_or_else(|| "\"\"".to_owned())
 }
 

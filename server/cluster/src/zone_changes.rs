@@ -59,9 +59,9 @@ impl ClusterView {
                 )));
             }
         }
-        let Some(mut row) =
-            self.plan_change(placement, &ChangeRequest { add, ..ChangeRequest::default() })?
-        else {
+        // The factors are restored below, instead of growing by default.
+        let request = ChangeRequest { add, min_replication_factor: Some(1), ..ChangeRequest::default() };
+        let Some(mut row) = self.plan_change(placement, &request)? else {
             return Ok(None);
         };
         let layout = &mut row.layout;

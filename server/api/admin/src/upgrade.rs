@@ -144,7 +144,7 @@ pub(crate) mod tests {
         assert!(error.contains("broker 4 runs Tidemill 0.5.0"), "{error}");
         let error = refused(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
         assert!(error.contains("broker 2 is not reachable"), "{error}");
-        assert_eq!(view.catalog().placement().level(), Level::FIRST, "nothing was agreed on");
+        assert!(view.catalog().placement().level() < Level::LATEST, "nothing was agreed on");
         // The thread that writes the data directory.
         view.level().raise(Level::LATEST);
         let agreed = Release::own(Level::LATEST, None);

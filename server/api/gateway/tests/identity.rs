@@ -96,7 +96,8 @@ async fn tenant_assignments_are_additive() {
     let world = start(IdentitySettings::Basic { users: Some(users.0.clone()) });
     let boss = basic("boss", "secret").expect("a login");
     let boss = async |request: &str, body: Json| ask(&world, &boss, request, body).await;
-    // Only a user who has a role keeps the default tenant.
+    // Without an assignment, the second tenant would take the default one away.
+    assert_eq!(boss("PUT tenants/%3Cdefault%3E/users/ann", Json::Null).await.0, 204);
     assert_eq!(boss("PUT roles/reader/users/ann", Json::Null).await.0, 204);
     assert_eq!(boss("PUT tenants/unknown/users/ann", Json::Null).await.0, 404, "there is no such tenant");
     assert_eq!(boss("POST tenants", json!({"tenantId": "acme", "name": "Acme Ltd."})).await.0, 201);

@@ -351,8 +351,8 @@ tidemill_core::settings! {
         #[arg(help_heading = CONNECTORS)]
         machine check_webhooks: bool,
         /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). It
-        /// must be the same on all brokers, and a directory must exist. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID`
-        /// [default: disabled]
+        /// must be the same on all brokers, and a directory must exist. S3 credentials are read from environment variables such
+        /// as `AWS_ACCESS_KEY_ID` [default: disabled]
         #[arg(value_name = "URL", help_heading = BACKUP)]
         cluster backup_store: Location,
         /// Encrypt backups with the key in this file. Create it with `tidemill backup new-key` [default: no encryption]

@@ -112,7 +112,8 @@ async fn failed_logins_are_throttled_per_address() {
     assert!(login(&identity, &basic("ann", "x")).await.unwrap_err() != Refusal::WrongPassword);
     time.advance_ns(1_000_000_000);
     assert_eq!(login(&identity, &basic("ann", "x")).await, Err(Refusal::WrongPassword));
-    assert_eq!(login(&identity, &basic("ann", "x")).await, Err(Refusal::TooManyFailedLogins { wait_s: 2 }));
+    assert_eq!(login(&identity, &basic("ann", "x")).await, Err(Refusal::WrongPassword), "it is no new guess");
+    assert_eq!(login(&identity, &basic("ann", "y")).await, Err(Refusal::TooManyFailedLogins { wait_s: 2 }));
 }
 
 #[test]

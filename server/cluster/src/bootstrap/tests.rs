@@ -105,7 +105,6 @@ impl World {
 
 #[test]
 fn restarts_and_outdated_gossip_never_found_two_clusters() {
-    let mut majority_count = 0;
     for seed in 0..600 {
         let count = [2, 3, 5][seed as usize % 3];
         let (mut world, loses_disks) = (World::new(count, count, seed), seed % 2 == 1);
@@ -125,11 +124,9 @@ fn restarts_and_outdated_gossip_never_found_two_clusters() {
         if !loses_disks {
             let members = Vec::from_iter(all.iter().map(|broker| world.member(*broker).expect("a member")));
             assert!(members.iter().all(|(id, _)| *id == members[0].0), "seed {seed}: {members:?}");
-            assert!(2 * world.initial_members.len() > all.len(), "seed {seed}: {members:?}");
-            majority_count += u32::from(world.initial_members.len() < all.len());
+            assert_eq!(world.initial_members.len(), all.len(), "seed {seed}: {members:?}");
         }
     }
-    assert!(majority_count > 20, "only {majority_count} clusters were bootstrapped without a broker");
 }
 
 #[test]

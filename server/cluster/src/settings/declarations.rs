@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
+use tidemill_core::InvalidValue;
 use tidemill_feel::Zone;
 use tidemill_model::timer::units::{Days, Seconds};
 use tidemill_record::masks::{Masks, RemovedMasks};
@@ -65,11 +66,11 @@ impl Setting {
     ///
     /// # Errors
     /// The description of the valid values.
-    pub fn canonical(&self, text: &str) -> Result<String, String> {
+    pub fn canonical(&self, text: &str) -> Result<String, InvalidValue> {
         if matches!(self.rule, Rule::Union) {
-            values::check_patterns(text)?;
+            values::check_patterns(text).map_err(InvalidValue)?;
         }
-        (self.canonical)(text.trim())
+        (self.canonical)(text.trim()).map_err(InvalidValue)
     }
 
     /// Whether `one` loses or exposes less than `other`.
@@ -82,8 +83,8 @@ impl Setting {
     }
 }
 
-/// An entry has a flag as in [`tidemill_core::settings!`]. After the arrow follow the type in [`ClusterSettings`], its parser, its
-/// default, and the [`Rule`].
+/// An entry has a flag as in [`tidemill_core::settings!`]. After the arrow follow the type in [`ClusterSettings`], its parser,
+/// its default, and the [`Rule`].
 macro_rules! cluster_settings {
     (@is_online online) => { true };
     (@is_online at_start) => { false };

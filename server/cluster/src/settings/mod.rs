@@ -64,7 +64,8 @@ pub enum Access {
 impl Access {
     const ALL: [Self; 5] = [Self::Allowed, Self::Local, Self::NoCluster, Self::Unknown, Self::Outdated];
     /// The explanation of [`Self::Outdated`].
-    pub const OUTDATED: &str = "the cluster requires authentication that this broker was started without, so it serves no clients; restart it";
+    pub const OUTDATED: &str = "the cluster requires authentication that this broker was started without, so it serves \
+                                no clients; restart it";
 }
 
 impl ClusterSettings {

@@ -141,7 +141,7 @@ impl Inputs {
         match self.knowledge {
             _ if inherited.is_empty() => Access::Allowed,
             Knowledge::NoCluster => Access::NoCluster,
-            Knowledge::Nothing => Access::Unknown,
+            Knowledge::Nothing if !self.stored.contains_key("auth") => Access::Unknown,
             _ if inherited.iter().any(is_outdated) => Access::Outdated,
             _ if !self.serves_proxies
                 && flag_of("auth", &self.own).is_none()

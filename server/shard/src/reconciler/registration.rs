@@ -3,7 +3,7 @@
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, storable};
 use tidemill_cluster::{
     Access, AuthChoice, Knowledge, LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem,
-    TenantFallback,
+    Setting, SettingsRecord, TenantFallback,
 };
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
@@ -68,7 +68,11 @@ impl Reconciler {
         };
         self.view.topic_directory().set_host_limits(record.has_host_limits);
         settings.set_overrides(record.overrides.clone());
-        let stored = record.settings.clone().unwrap_or_default();
+        // A restore adds the backup's authentication to the overrides.
+        let mut inherited = record.overrides.clone();
+        inherited.retain(|name, _| Setting::named(name).is_some_and(|it| !it.is_online));
+        let stored =
+            record.settings.clone().unwrap_or(SettingsRecord { inherited, ..SettingsRecord::default() });
         settings.restore(&stored, bootstrap.has_peers, knowledge);
         self.choose_tenant_fallback();
         let own = settings.own();

@@ -22,7 +22,10 @@ pub fn try_access(
     requirement: Requirement,
     is_proxied: impl FnOnce() -> bool,
 ) -> Option<Result<(), Refusal>> {
-    match thread_local::with(|requests| requests.settings().access()) {
+    // A thread without pending requests cannot reach any data.
+    let mut access = Access::Allowed;
+    thread_local::try_with(|requests| access = requests.settings().access());
+    match access {
         Access::Allowed => Some(Ok(())),
         _ if requirement == Requirement::Public => Some(Ok(())),
         Access::Local => Some(if is_proxied() { Err(Refusal::Proxied) } else { Ok(()) }),

@@ -126,7 +126,8 @@ impl Connector {
                 Transport::Unspecified
                     if !is_local && self.login.as_ref().is_some_and(Login::sends_secret) =>
                 {
-                    return Err("the credentials would be sent in clear text; set tls = true, or allow that with tls = false".into());
+                    let reason = "the credentials would be sent in clear text; set tls = true, or allow that with tls = false";
+                    return Err(reason.into());
                 }
                 Transport::Unspecified | Transport::Clear => None,
             };
