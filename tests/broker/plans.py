@@ -184,7 +184,7 @@ def permissions(_: Broker) -> None:
     broker = Broker(users={"root": "--role admin", "eye": "--role reader --tenant <default>", "acme": "--role operator --tenant acme"})
     with broker.users_file.open("a") as file:
         file.write('[roles.own]\npermissions = ["process:change@mine"]\n')
-    add_user(broker.users_file, "clerk", "--role", "own")
+    add_user(broker.users_file, "clerk", "--role", "own", "--tenant", "<default>")
     with broker:
         broker.run("topic", "create", "billing", "--tenant", "acme")
         body = task("a") + flows("start", "a")

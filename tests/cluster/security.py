@@ -136,11 +136,38 @@ def inherited():
             eventually("the restored broker", lambda: expect(status_of(restored) != 200, "it is open") or status_of(restored) == 401)
             eventually("the users", lambda: state(restored) == (401, 200, "Asia/Tokyo"))
             for flags in (["--auth", "none", "--time-zone", "+01:00"], []):
-                eventually("the stored values", lambda it=restored.health()["time_zone"]: it in (restored.data_dir / "tidemill.toml").read_text())
+                zone = restored.health()["time_zone"]
+                eventually("the stored values", lambda it=zone: it in (restored.data_dir / "tidemill.toml").read_text())
                 restored.stop()
                 restored.flags = flags
                 restored.start()
                 same(state(restored), (200, 200, "+01:00"))
+
+
+@suite.check("a restore to a time after passwords were enabled never serves without them")
+def enabled_after_backup():
+    with temporary_directory() as directory:
+        store = ["--backup-store", f"file://{directory}"]
+        with Broker(partitions=1, flags=[*store, "--backup-log"], standalone=True) as broker:
+            broker.run("backup", "create", 1)
+            broker.stop()
+            add_user(broker.users_file, "ann", "--role", "admin")
+            broker.flags += ["--auth", "basic", "--users-file", broker.users_file]
+            broker.log_in("ann")
+            broker.start()
+            eventually("the stored method", lambda: any("basic" in str(it["value"]) for it in broker.records("METADATA")))
+            broker.run("deploy", PROCESS)
+            broker.stop()
+            broker.data_dir, broker.flags = broker.directory / "restored", []
+            broker.run("backup", "restore", "--to", "latest", *store, "--data-dir", broker.data_dir)
+            broker.launch()
+
+            def is_protected():
+                status = status_of(broker)
+                expect(status != 200, "it is open")
+                return status == 401
+
+            eventually("the inherited method", is_protected, pause=0.01)
 
 
 @suite.check("once one broker requires passwords, the others serve no clients until their restart")

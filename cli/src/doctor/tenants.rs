@@ -10,7 +10,7 @@ const SETTING: &str = "default-tenant-fallback";
 
 /// `None` without authentication, or if there is only the default tenant.
 pub(super) fn examine(config: &Config) -> Option<Finding> {
-    if config.security.logins.is_none() || !config.has_several_tenants() {
+    if config.security.logins.is_none() || !config.settings.has_several_tenants() {
         return None;
     }
     let record =

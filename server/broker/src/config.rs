@@ -174,6 +174,15 @@ fn listen_address(setting: &'static str, address: &Address) -> Result<SocketAddr
         .map_err(|error| out_of_range(setting, address, format!("an address of this machine: {error}")))
 }
 
+impl Config {
+    /// Derives the authentication again, for a data directory that has been filled since the start.
+    pub(crate) fn with_stored_security(&self) -> Result<Self, ConfigError> {
+        let mut config = self.clone();
+        config.security = SecurityConfig::resolve(&mut config.settings)?;
+        config.check_exposure(config.cluster.has_peers()).map(|()| config)
+    }
+}
+
 impl Settings {
     /// Merges the configuration file, and validates the result.
     ///

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tidemill_cluster::{AuthChoice, ClientAuthChoice, ClusterSettings, TopicDirectory, topics_file};
+use tidemill_cluster::{
+    AuthChoice, ClientAuthChoice, ClusterSettings, SettingsRecord, TopicDirectory, topics_file,
+};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::IdentityStore;
@@ -20,6 +22,8 @@ use tidemill_identity::{
 use tidemill_net::tls::TlsError;
 
 use super::{ConfigError, Settings, out_of_range};
+
+const FALLBACK: &str = "default-tenant-fallback";
 
 /// Authentication and TLS for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,8 +52,20 @@ impl SecurityConfig {
         let data_dir = settings.data_dir();
         let record =
             tidemill_directory::stored_identity(&data_dir).and_then(|it| it.bootstrap).unwrap_or_default();
+        let is_rolled_back = record.settings.as_ref().is_some_and(SettingsRecord::is_rolled_back);
+        let has_fallback =
+            settings.shared.default_tenant_fallback.is_some() || record.overrides.contains_key(FALLBACK);
         let texts = record.settings.map_or(record.overrides, |it| it.inherited);
-        let is_known = settings.shared.auth.is_some() || texts.contains_key("auth");
+        if is_rolled_back
+            && !has_fallback
+            && texts.get(FALLBACK).is_some_and(|it| it == "auto")
+            && settings.has_several_tenants()
+        {
+            let range = "true or false on all brokers, because release 0.5 has given the default tenant to callers without one";
+            return Err(missing(FALLBACK, range));
+        }
+        let is_current = |method: &String| method != "none" || !is_rolled_back;
+        let is_known = settings.shared.auth.is_some() || texts.get("auth").is_some_and(is_current);
         // Only brokers with authentication keep an audit log.
         if !is_known && data_dir.join(tidemill_directory::AUDIT).exists() {
             let range =
@@ -176,13 +192,14 @@ impl SecurityConfig {
     }
 }
 
-impl super::Config {
+impl Settings {
     /// Whether the users file or the data directory has a tenant other than the default one.
     pub fn has_several_tenants(&self) -> bool {
-        let in_file = self.settings.users_file.as_deref().and_then(|path| Directory::read(path).ok());
-        let directories = Vec::from_iter(in_file.into_iter().chain(stored_directory(&self.data_dir)));
-        let partitions = tidemill_directory::stored_identity(&self.data_dir).map_or(0, |it| it.partitions);
-        let topics = topics_file::load(&self.data_dir, partitions, u32::MAX);
+        let data_dir = self.data_dir();
+        let in_file = self.users_file.as_deref().and_then(|path| Directory::read(path).ok());
+        let directories = Vec::from_iter(in_file.into_iter().chain(stored_directory(&data_dir)));
+        let partitions = tidemill_directory::stored_identity(&data_dir).map_or(0, |it| it.partitions);
+        let topics = topics_file::load(&data_dir, partitions, u32::MAX);
         let of_topics = topics.iter().map(|topic| topic.tenant.as_str());
         directories
             .iter()

@@ -108,6 +108,9 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         bootstrap::check_capacity(config)?;
         bootstrap::check_new_standalone(config, &signals, &supervisor)?;
     }
+    // A promotion has restored data, or its volume has been mounted.
+    let config =
+        &config.with_stored_security().map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
     let wanted = joined.unwrap_or_else(|| config.cluster.requested.clone());
     let fallback = config.host.partitions() as u32;
     let mut directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())

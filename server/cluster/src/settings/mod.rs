@@ -30,6 +30,8 @@ pub const SINKS_ENTRY: &str = "sinks";
 /// The key in a broker's registration that lists the stored settings which it was not given.
 pub const INHERITS_KEY: &str = "inherits";
 const TENANT_FALLBACK: &str = "default-tenant-fallback";
+/// Release 0.5 removes this from [`SettingsRecord::flags`].
+const CURRENT_FLAG: &str = "stores-auth";
 /// The metadata entry with the stored values.
 const STORED_ENTRY: &str = "inherited-settings";
 
@@ -40,10 +42,17 @@ pub type SettingValues = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SettingsRecord {
-    /// The settings that the broker was given.
+    /// The settings that the broker was given, and a mark of this release.
     pub flags: BTreeSet<String>,
     /// The cluster's values.
     pub inherited: SettingValues,
+}
+
+impl SettingsRecord {
+    /// Whether release 0.5 has run on the directory since, which keeps the stored values without updating them.
+    pub fn is_rolled_back(&self) -> bool {
+        self.inherited.contains_key("auth") && !self.flags.contains(CURRENT_FLAG)
+    }
 }
 
 /// Whether a broker's endpoints protect the data as well as the cluster requires.
@@ -53,8 +62,8 @@ pub enum Access {
     Allowed,
     /// Nobody has chosen a protection, so they must not serve other hosts through a proxy.
     Local,
-    /// The broker has no cluster, and may join one at any moment.
-    NoCluster,
+    /// The broker may describe itself, but not serve data: it has no cluster yet, or is loading a restored one.
+    Starting,
     /// The broker has not received the cluster's settings yet.
     Unknown,
     /// They do not, until the broker restarts.
@@ -62,7 +71,7 @@ pub enum Access {
 }
 
 impl Access {
-    const ALL: [Self; 5] = [Self::Allowed, Self::Local, Self::NoCluster, Self::Unknown, Self::Outdated];
+    const ALL: [Self; 5] = [Self::Allowed, Self::Local, Self::Starting, Self::Unknown, Self::Outdated];
     /// The explanation of [`Self::Outdated`].
     pub const OUTDATED: &str = "the cluster requires authentication that this broker was started without, so it serves \
                                 no clients; restart it";
@@ -211,7 +220,8 @@ impl SharedSettings {
     pub fn record(&self) -> Option<SettingsRecord> {
         let inputs = locked(&self.inputs);
         let flags = Setting::ALL.iter().filter(|it| it.is_stored()).map(Setting::name);
-        let flags = flags.filter(|name| flag_of(name, &inputs.own).is_some()).collect();
+        let flags = flags.filter(|name| flag_of(name, &inputs.own).is_some());
+        let flags = flags.chain([CURRENT_FLAG.to_owned()]).collect();
         (inputs.own.contains_key(INHERITS_KEY) && inputs.knowledge == Knowledge::Enough)
             .then(|| SettingsRecord { flags, inherited: inputs.result() })
     }

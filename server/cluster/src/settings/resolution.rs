@@ -140,8 +140,12 @@ impl Inputs {
         let is_open = |name: &str, value: &str| self.own.get(name).is_some_and(|it| it == value);
         match self.knowledge {
             _ if inherited.is_empty() => Access::Allowed,
-            Knowledge::NoCluster => Access::NoCluster,
-            Knowledge::Nothing if !self.stored.contains_key("auth") => Access::Unknown,
+            Knowledge::NoCluster => Access::Starting,
+            // The log after a backup may have changed the method, but the backup's own is enough to describe the broker.
+            Knowledge::Nothing if self.stored.contains_key("auth") && !inherited.iter().any(is_outdated) => {
+                Access::Starting
+            }
+            Knowledge::Nothing => Access::Unknown,
             _ if inherited.iter().any(is_outdated) => Access::Outdated,
             _ if !self.serves_proxies
                 && flag_of("auth", &self.own).is_none()

@@ -29,11 +29,10 @@ pub fn try_access(
         Access::Allowed => Some(Ok(())),
         _ if requirement == Requirement::Public => Some(Ok(())),
         Access::Local => Some(if is_proxied() { Err(Refusal::Proxied) } else { Ok(()) }),
-        // These requests describe the broker, and end before it can join a cluster.
-        Access::NoCluster if requirement.permission().is_none_or(|it| it == Permission::SystemRead) => {
+        Access::Starting if requirement.permission().is_none_or(|it| it == Permission::SystemRead) => {
             Some(Ok(()))
         }
-        Access::NoCluster | Access::Unknown => None,
+        Access::Starting | Access::Unknown => None,
         Access::Outdated => Some(Err(Refusal::Unprotected(Access::OUTDATED))),
     }
 }
