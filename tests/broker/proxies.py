@@ -85,7 +85,7 @@ def wrong_passwords():
             (proxy, "/mill/console/session", "127.0.0.2"),
             (broker.http, "/console/session", "127.0.0.3"),
         ]:
-            statuses = (log_in(address, path, source, "wrong", f"203.0.113.{number}") for number in range(1, 20))
+            statuses = (log_in(address, path, source, f"wrong {number}", f"203.0.113.{number}") for number in range(1, 20))
             expect(429 in statuses, f"{source} is never delayed")
         expect(log_in(proxy, "/mill/console/session", "127.0.0.4", PASSWORD) == 204, "another client is delayed")
 

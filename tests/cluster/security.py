@@ -129,6 +129,11 @@ def inherited():
             eventually("the joined broker", lambda: expect(status_of(second) != 200, "it is open") or status_of(second) == 401)
             eventually("the users", lambda: state(second) == (401, 200, "Asia/Tokyo"))
             first.run("backup", "create", 1)
+            for flags, problems in ((["--auth", "none"], ["settings"]), ([], [])):
+                second.stop()
+                second.flags = ["--join", *flags]
+                second.start()
+                wait_for_problems(first, *problems)
         with Broker(partitions=1, start=False, standalone=True, environment={"TZ": "UTC"}) as restored:
             restored.run("backup", "restore", 1, *store, "--data-dir", restored.data_dir)
             same(os.stat(restored.data_dir).st_mode & 0o007, 0)
@@ -155,7 +160,7 @@ def enabled_after_backup():
             broker.flags += ["--auth", "basic", "--users-file", broker.users_file]
             broker.log_in("ann")
             broker.start()
-            eventually("the stored method", lambda: any("basic" in str(it["value"]) for it in broker.records("METADATA")))
+            eventually("the stored method", lambda: len(list(broker.records("inherited-settings"))) >= 4)
             broker.run("deploy", PROCESS)
             broker.stop()
             broker.data_dir, broker.flags = broker.directory / "restored", []
@@ -181,7 +186,8 @@ def enabled():
         first.log_in("ann")
         first.start()
         wait_for_problems(second, "settings")
-        same(status_of(second), 503)
+        same((status_of(second), second.request("GET", "/health/ready").status), (503, 503))
+        wait_for_problems(first, "settings")
         second.fails("restart it", "publish", "message")
         for broker in (second, third):
             eventually("the stored method", lambda it=broker: 'auth = "basic"' in (it.data_dir / "tidemill.toml").read_text())

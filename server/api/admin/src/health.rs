@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_api::health::{Health, HealthProblem, LoadingPartition};
 use tidemill_cluster::topology::TopologySource;
-use tidemill_cluster::{ClusterView, Problem, ViewTopology};
+use tidemill_cluster::{Access, ClusterView, Problem, ViewTopology};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_recovery::coordinator::Coordinator;
@@ -124,7 +124,8 @@ pub fn health(
             || has_problem;
         let (status, mut health) =
             assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
-        health.is_ready &= !lacks_catalog;
+        health.is_ready &=
+            !lacks_catalog && matches!(topology.0.settings().access(), Access::Allowed | Access::Local);
         let loading = loading().into_iter();
         let loading: Vec<_> =
             loading.map(|(partition, percent)| LoadingPartition { partition, percent }).collect();

@@ -393,11 +393,17 @@ impl ClusterView {
             peer.contains_key(INHERITS_KEY) || !self.is_reachable_broker(*id)
         };
         let is_complete = others.iter().zip(&peers).all(is_known);
+        let spares = self
+            .peers()
+            .into_iter()
+            .map(|it| it.broker)
+            .filter(|it| !others.contains(it) && self.is_alive(*it));
+        let spares = Vec::from_iter(spares.filter_map(|it| self.settings_of(it)));
         self.settings().change(|it| {
             // The data directory of a standalone broker can have values that its log does not need.
             it.stored.retain(|name, _| Setting::named(name).is_some());
             it.stored.extend(stored(&metadata));
-            (it.peers, it.is_isolated) = (peers, self.map().is_isolated());
+            (it.peers, it.spares, it.is_isolated) = (peers, spares, self.map().is_isolated());
         });
         is_complete
     }

@@ -21,6 +21,8 @@ pub(super) struct Inputs {
     pub own: SettingValues,
     /// The registrations of the other members; an empty one if it is unknown.
     pub peers: Vec<SettingValues>,
+    /// The registrations of the running spare brokers. They have no vote, but they serve clients.
+    pub spares: Vec<SettingValues>,
     pub overrides: SettingValues,
     /// The result of the last vote, and the [removed masks](removed_masks).
     pub stored: SettingValues,
@@ -109,7 +111,14 @@ impl Inputs {
                     self.members().filter_map(|of| flag_of(name, of)).any(|flag| *flag != it)
                 })
         };
-        names.into_iter().filter(differs).cloned().collect()
+        // What protects the endpoints counts as a broker runs it, whether it was given or inherited.
+        let is_unequal = |setting: &&Setting| {
+            let (name, value) = (setting.name(), self.vote(setting));
+            let mut running = self.members().chain(&self.spares).filter_map(|it| it.get(&name));
+            !self.is_isolated && running.any(|it| Some(it) != value.as_ref())
+        };
+        let unequal = Setting::ALL.iter().filter(|it| !it.is_online).filter(is_unequal).map(Setting::name);
+        names.into_iter().filter(differs).cloned().chain(unequal).collect()
     }
 
     pub fn resolve(&self) -> ClusterSettings {

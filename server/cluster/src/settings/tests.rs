@@ -162,6 +162,8 @@ fn a_broker_serves_only_with_the_protection_of_its_cluster() {
     assert_eq!(access(&cluster), [Access::Local, Access::Local, Access::Allowed]);
     cluster.restart(0, &[("auth", "basic")]);
     assert_eq!(access(&cluster), [Access::Allowed, Access::Outdated, Access::Allowed]);
+    cluster.restart(2, &[]);
+    assert_eq!(cluster.get("auth"), ("basic".into(), true), "broker 1 still runs without it");
     (0..3).for_each(|broker| cluster.restart(broker, &[]));
     assert_eq!((access(&cluster), cluster.get("auth")), ([Access::Allowed; 3], ("basic".into(), false)));
     cluster.records[1] = None;
