@@ -3,17 +3,32 @@
 python3 -m tests.runner.findings RUNNER BINARY PATH...
 
 Their runner picks ephemeral ports and releases them before the broker starts, so an outgoing connection can take one first.
+It also removes `TIDEMILL_*` from the environment, so a case whose preparation relies on an earlier default gets a script in
+place of the binary.
 """
 
 import errno
 import os
+import shlex
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 # The operating system's text, which every message about a port contains.
 PORT_TAKEN = os.strerror(errno.EADDRINUSE)
 REPETITIONS_MAX = 3
+# What the shell does before `tidemill start`, and the cases that need it.
+PREPARATIONS = {
+    'for word; do case $word in file://*) mkdir -p "${word#file://}";; esac; done': (
+        "backup_without_hard_links", "broker_restored_again_loses_acknowledged", "idempotency_key_changes_with_restore",
+        "no_log_backup_after_restore", "restored_cluster_takes_no_broker", "verify_passes_unrestorable_backup",
+    ),
+    "export TIDEMILL_AUTH=none": ("proxy_plain_http",),
+    "export TIDEMILL_SECRETS_ENV_PREFIX=SECRET_": (
+        "account_id_fails_sent_message", "masking_corrupts_download", "masking_corrupts_webhook_data",
+    ),
+}
 
 
 def run(runner: str, binary: str, cases: list[Path]) -> list[str]:
@@ -25,14 +40,30 @@ def run(runner: str, binary: str, cases: list[Path]) -> list[str]:
     return lines
 
 
+def run_prepared(runner: str, binary: str, cases: list[Path]) -> list[str]:
+    """The line of each case, after its preparation."""
+    lines: dict[Path, str] = {}
+    program = shlex.quote(str(Path(binary).resolve()))
+    for preparation, names in PREPARATIONS.items():
+        if group := [case for case in cases if case.stem in names]:
+            with tempfile.TemporaryDirectory() as directory:
+                script = Path(directory, "tidemill")
+                script.write_text(f'#!/bin/sh\nif [ "$1" = start ]; then {preparation}; fi\nexec {program} "$@"\n')
+                script.chmod(0o755)
+                lines.update(zip(group, run(runner, str(script), group), strict=True))
+    if others := [case for case in cases if case not in lines]:
+        lines.update(zip(others, run(runner, binary, others), strict=True))
+    return [lines[case] for case in cases]
+
+
 def main(runner: str, binary: str, *names: str) -> int:
     paths = [case for path in map(Path, names) for case in (sorted(path.glob("*.py")) if path.is_dir() else [path])]
     cases = [path for path in paths if path.name != "run.py"]
     failed = 0
-    for case, line in zip(cases, run(runner, binary, cases), strict=True):
+    for case, line in zip(cases, run_prepared(runner, binary, cases), strict=True):
         for _ in range(REPETITIONS_MAX):
             if line.startswith("WRONG") and PORT_TAKEN in line:
-                (line,) = run(runner, binary, [case])
+                (line,) = run_prepared(runner, binary, [case])
         print(line)
         failed += line.startswith("WRONG")
     print(f"{len(cases) - failed} passed, {failed} failed")
