@@ -3,7 +3,7 @@
 mod moment;
 
 use std::fs::OpenOptions;
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,7 +46,7 @@ pub enum Verb {
     Restore(Box<RestoreArguments>),
     /// Delete a backup and the data that no other backup uses
     ///
-    /// For the only complete backup of a cluster, the command asks for confirmation. Without a terminal, it only warns.
+    /// Deleting the only complete backup of a cluster needs a confirmation or --yes.
     Delete(Delete),
     /// Generate an encryption key for a backup store
     NewKey {
@@ -115,8 +115,8 @@ pub struct RestoreArguments {
     /// selects the cluster, if the store has the backups of several
     #[arg(required_unless_present = "to")]
     id: Option<BackupId>,
-    /// Point in time to restore, such as `2026-01-31T14:30:00+01:00` or `2026-01-31 14:30 Europe/Berlin`. A time without a
-    /// zone is UTC. Use `latest` to restore everything in the store
+    /// Point in time to restore, such as `2026-01-31T14:30:00+01:00` or `2026-01-31 14:30 Europe/Berlin`. The zone is
+    /// required unless the machine uses UTC. Use `latest` to restore everything in the store
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     to: Option<To>,
     #[command(flatten)]
@@ -153,8 +153,7 @@ pub struct RestoreArguments {
     /// node ID. A broker that later loses its disk therefore gets the cluster's current data instead of the backup.
     #[arg(long, value_name = "NAME", value_parser = restore_name)]
     once: Option<String>,
-    /// Restore all partitions to one broker for a test, as a copy that uses no peers, sinks, connectors or external stores.
-    /// The options for the size, the replication factor and the document store are ignored
+    /// Restore all partitions to one broker for a test, as a copy that uses no peers, sinks, connectors or external stores
     #[arg(long, conflicts_with_all = ["copy", "once"])]
     isolated: bool,
 }
@@ -424,19 +423,16 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
     };
     // A caller may be allowed to delete backups, but not to list them.
     let listed = if store.is_none() { unchecked(&arguments.connection).ok() } else { None };
-    let is_only = match &store {
+    let may_be_only = match &store {
         Some(store) => tidemill_backup::is_only_backup(store, id).map_err(CliError::other)?,
-        None => is_only_backup(listed.as_deref().unwrap_or_default(), id),
+        None => listed.as_deref().is_none_or(|all| is_only_backup(all, id)),
     };
-    if is_only {
-        let warning = format!(
-            "warning: backup {id} is the only complete backup of its cluster; without it, nothing can be restored and no \
-             log is archived until the next backup"
-        );
-        output::note(&warning);
-        if !arguments.yes && std::io::stdin().is_terminal() && !crate::bulk::is_agreed("delete it? [y/N] ") {
-            return Err(CliError::other("nothing was deleted"));
-        }
+    if may_be_only && !arguments.yes {
+        let is = if store.is_none() && listed.is_none() { "may be" } else { "is" };
+        crate::confirmation::confirm_deletion(&format!(
+            "backup {id}, which {is} the only complete backup of its cluster (without it, nothing can be restored and no log \
+             is archived until the next backup)"
+        ))?;
     }
     if let Some(store) = store {
         let who = format!("`tidemill backup delete` (process {})", std::process::id());

@@ -77,7 +77,7 @@ fn print(operations: &[BatchOperationResponse]) {
 }
 
 fn get(OneOperation { key, connection }: &OneOperation) -> Result<BatchOperationResponse, CliError> {
-    connection.get_json(&format!("/v2/batch-operations/{key}"))
+    connection.request_json(http::Method::GET, &format!("/v2/batch-operations/{key}"), String::new())
 }
 
 fn show(one @ OneOperation { key, connection }: &OneOperation) -> Result<(), CliError> {
@@ -106,7 +106,7 @@ fn change(
     (what, done): (&str, &str),
     request: &impl serde::Serialize,
 ) -> Result<(), CliError> {
-    connection.post_command(&format!("/v2/batch-operations/{key}/{what}"), request)?;
+    connection.post_body::<()>(&format!("/v2/batch-operations/{key}/{what}"), request)?;
     let text = format!("{done} batch operation {key}");
     output::text_or_json(&text, json!({"batchOperationKey": key}));
     Ok(())

@@ -1,12 +1,14 @@
 //! Starts a batch operation for everything that matches a filter, after showing the matches and asking for confirmation.
 
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 
 use clap::Args;
 use serde_json::{Map, Value, json};
 use tidemill_api::batches::{BatchCreationResponse, Pace, Plan, ResumptionRequest};
 use tidemill_model::timer::units::Seconds;
+use tonic::Code;
 
+use super::confirmation::is_agreed;
 use super::connection::Connection;
 use super::{CliError, json, output, search};
 
@@ -56,16 +58,25 @@ pub fn filter(parts: &[String], all: bool) -> Result<Map<String, Value>, CliErro
 /// Finds the items, shows them, asks, and begins.
 ///
 /// # Errors
-/// The broker refuses the request, or nobody can be asked.
+/// The broker refuses the request, nobody can be asked, or the selection may be incomplete. In the last case, the items that
+/// were found are still processed.
 pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Result<(), CliError> {
-    let (verb, things) = action.words;
+    let (_, things) = action.words;
     if !options.dry_run && !options.yes && !std::io::stdin().is_terminal() {
         let text = format!(
             "cannot ask for confirmation without a terminal; use --yes to proceed, or --dry-run to show the {things}"
         );
         return Err(CliError::Other(text));
     }
+    let pace = Pace {
+        items_per_second: options.rate,
+        canary_items: options.canary,
+        stop_above_failed_percent: options.stop_above,
+        watch_seconds: options.watch,
+    };
     let mut request = action.request;
+    // The broker validates the pace before it creates the plan.
+    request["pace"] = json!(pace);
     request["planOnly"] = true.into();
     let created: BatchCreationResponse =
         connection.post_body(action.path, &request).inspect_err(|error| {
@@ -73,16 +84,31 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
                 output::note(&format!("the filter is empty; use --all to select all {things}"));
             }
         })?;
+    let completeness = match &created.incomplete_partitions[..] {
+        [] => Ok(()),
+        partitions => Err(CliError::Coded(
+            Code::Unavailable,
+            format!(
+                "the most recent {things} may be missing, because the history of partition {} is lagging; repeat the command \
+                 when `tidemill sinks` shows that it has caught up",
+                Vec::from_iter(partitions.iter().map(u32::to_string)).join(", ")
+            ),
+        )),
+    };
     let key = output::cell(&created.batch_operation_key);
-    let path = format!("/v2/batch-operations/{key}");
-    if !created.incomplete_partitions.is_empty() {
-        let partitions = Vec::from_iter(created.incomplete_partitions.iter().map(u32::to_string)).join(", ");
-        output::note(&format!(
-            "the history of partition {partitions} is lagging, so its most recent {things} are not included"
-        ));
-    }
-    let plan = &created.plan.unwrap_or_default();
-    let count = plan.items_count;
+    execute(connection, options, (&key, pace), &created.plan.unwrap_or_default(), action.words)
+        .and(completeness)
+}
+
+/// Starts or cancels the operation that was planned.
+fn execute(
+    connection: &Connection,
+    options: &Options,
+    (key, pace): (&str, Pace),
+    plan: &Plan,
+    (verb, things): (&str, &str),
+) -> Result<(), CliError> {
+    let (path, count) = (format!("/v2/batch-operations/{key}"), plan.items_count);
     if options.dry_run || count == 0 {
         connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
         match json::is_requested() {
@@ -93,7 +119,7 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
     }
     if !options.yes {
         show(plan, things);
-        if !is_agreed(&format!("{verb} {count} {things}? [y/N] ")) {
+        if !is_agreed(&format!("{verb} {count} {things}?")) {
             connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
             output::note("nothing was changed");
             if json::is_requested() {
@@ -102,12 +128,6 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
             return Ok(());
         }
     }
-    let pace = Pace {
-        items_per_second: options.rate,
-        canary_items: options.canary,
-        stop_above_failed_percent: options.stop_above,
-        watch_seconds: options.watch,
-    };
     connection.post_command(&format!("{path}/resumption"), &ResumptionRequest { pace: Some(pace) })?;
     if json::is_requested() {
         json::print(json!({"batchOperationKey": key, "itemsCount": count}));
@@ -132,12 +152,4 @@ fn show(plan: &Plan, things: &str) {
     if !keys.is_empty() {
         output::note(&format!("matching {things}: {} (for example {})", plan.items_count, keys.join(", ")));
     }
-}
-
-/// Asks for confirmation on the terminal.
-pub fn is_agreed(question: &str) -> bool {
-    let mut answer = String::new();
-    let asked = write!(std::io::stderr(), "{question}").and_then(|()| std::io::stderr().flush());
-    let read = asked.and_then(|()| std::io::stdin().read_line(&mut answer));
-    read.is_ok() && ["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str())
 }

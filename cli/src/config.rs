@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 use tidemill_api::operations::{SettingChange, SettingsReport};
 
+use super::confirmation::confirm_deletion;
 use super::connection::{Connection, in_query};
 use super::json::Received;
 use super::{CliError, json, output};
@@ -33,7 +34,7 @@ enum Command {
     ///
     /// The value is stored in the replicated log, and takes precedence over flags, environment variables and
     /// configuration files. Masks are added to those of the brokers. A change that deletes data says so, and
-    /// asks for confirmation on a terminal. One that deletes history needs --yes elsewhere.
+    /// needs a confirmation or --yes.
     Set {
         /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `default-tenant-fallback`,
         /// `history`, `history-days`, `history-leave-out`, `history-mask`, `idempotency-seconds`, `log-job-variables`,
@@ -84,10 +85,8 @@ fn change(
     let preview = request(true, false)?;
     match preview.body.deletes.as_deref() {
         _ if dry_run => Ok(preview),
-        Some(data) if !crate::bulk::is_agreed(&format!("delete {}? [y/N] ", output::escaped(data))) => {
-            Err(CliError::other("nothing was changed"))
-        }
-        deletes => request(false, deletes.is_some()),
+        Some(data) => confirm_deletion(data).and_then(|()| request(false, true)),
+        None => request(false, false),
     }
 }
 

@@ -61,8 +61,8 @@ pub struct Connection {
         help_heading = HEADING
     )]
     http_address: Option<BrokerAddress>,
-    /// Topic to use. A command that takes a key does not need this option, because the key determines the topic
-    /// [default: default]
+    /// Topic to use. A command that takes a key does not need this option, because the key determines the topic.
+    /// Commands that are not limited to one topic refuse it [default: default]
     #[arg(long, env = "TIDEMILL_TOPIC", value_name = "NAME", help_heading = HEADING)]
     pub topic: Option<String>,
     #[command(flatten)]

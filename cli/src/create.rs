@@ -20,7 +20,7 @@ pub struct Arguments {
     #[arg(value_name = "PROCESS")]
     process: String,
     /// Version of the process, or -1 for the latest version
-    #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
+    #[arg(long, default_value_t = -1, allow_negative_numbers = true, value_parser = clap::value_parser!(i32).range(-1..))]
     version: i32,
     /// Initial variables: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
@@ -36,7 +36,8 @@ pub struct Arguments {
     #[arg(long)]
     result: bool,
     /// Maximum time to wait for the result, in seconds
-    #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = Seconds::parse::<u64>)]
+    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    #[arg(value_parser = |text: &str| Seconds::within::<u64>(text, 1..=u64::MAX))]
     timeout: u64,
     #[command(flatten)]
     connection: Connection,
@@ -46,6 +47,11 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let variables = variables::read(&arguments.variables)?;
     let key = arguments.process.parse::<i64>().unwrap_or(0);
+    if key > 0 && arguments.version != -1 {
+        return Err(CliError::invalid(
+            "--version needs a process ID, because a key already determines the version",
+        ));
+    }
     let request = CreateProcessInstanceRequest {
         process_definition_key: key,
         bpmn_process_id: if key > 0 { String::new() } else { arguments.process.clone() },

@@ -102,6 +102,7 @@ fn complete(mut command: Command, parent: &str) -> Command {
         return command;
     }
     let path = format!("{parent} {}", command.get_name()).trim_start().to_owned();
+    command = crate::applicability::hide(command, &path);
     if !command.is_subcommand_required_set() && !WITHOUT_OUTPUT.contains(&&*path) {
         command = json::with_options(command);
     }

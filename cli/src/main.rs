@@ -2,6 +2,7 @@
 //! module. Results go to standard output, as text or as JSON. Notes and errors go to standard error.
 
 mod activate;
+mod applicability;
 mod backup;
 mod batch;
 mod bench;
@@ -12,6 +13,7 @@ mod cluster_variable;
 mod complete;
 mod completions;
 mod config;
+mod confirmation;
 mod connection;
 mod connectors;
 mod convert;
@@ -313,6 +315,7 @@ fn main() -> ExitCode {
     let command = profile::apply(environment::without_empty(help::command()), &profile);
     let matches = command.try_get_matches().unwrap_or_else(|error| exit_with_usage(&json::with_hint(error)));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit_with_usage(&error));
+    applicability::check(&matches).unwrap_or_else(|error| exit_with_usage(&error));
     Format::of(&matches).select();
     let verb = matches.subcommand_name().expect("there is always a verb");
     // A broker writes the warnings to its log instead.

@@ -19,7 +19,8 @@ pub struct Arguments {
     #[arg(long, default_value = "", value_name = "KEY")]
     correlation_key: String,
     /// How long the message is buffered for instances that subscribe later, in seconds
-    #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = Seconds::parse::<i64>)]
+    #[arg(long, default_value_t = 0, value_name = "SECONDS")]
+    #[arg(value_parser = |text: &str| Seconds::within::<i64>(text, 0..=i64::MAX))]
     time_to_live: i64,
     /// Message ID for deduplication. A message is rejected while another one with the same ID is buffered
     #[arg(long, default_value = "", value_name = "ID")]

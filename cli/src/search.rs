@@ -1,6 +1,7 @@
 //! `tidemill search`: finds active and ended entities by the fields of Camunda's API.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -87,7 +88,8 @@ pub struct Arguments {
     /// Conditions that must all match, each written as a REST API field name, an operator and a value
     ///
     /// The operators are `=`, `!=`, `>`, `>=`, `<`, `<=`, and `~` for a pattern with the wildcards `*` and `?`. Use
-    /// `var.NAME=VALUE` to match a variable.
+    /// `var.NAME=VALUE` to match a variable. Write numbers without separators, and put a text that resembles a number in
+    /// double quotes, as in `'var.code="1,500"'`.
     #[arg(value_name = "CONDITION")]
     conditions: Vec<String>,
     /// Additional REST API filter in JSON
@@ -101,6 +103,7 @@ pub struct Arguments {
     limit: usize,
     /// Repeat the search every N seconds (2 if N is omitted), and print the results when they change
     #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "2")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     watch: Option<u64>,
     #[command(flatten)]
     connection: Connection,
@@ -125,7 +128,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Some(seconds) = arguments.watch else { return Ok(()) };
     let mut last = found;
     loop {
-        std::thread::sleep(Duration::from_secs(seconds.max(1)));
+        std::thread::sleep(Duration::from_secs(seconds));
         let found = find(arguments, &filter)?;
         if found != last {
             output::text_only("");
@@ -257,7 +260,10 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
             "invalid condition '{condition}': expected FIELD=VALUE, or one of the operators != > >= < <= ~"
         ));
     };
-    let (field, text) = (&condition[..place], &condition[place + sign.len()..]);
+    let (field, text) = (condition[..place].trim(), condition[place + sign.len()..].trim());
+    if operator != "$like" && text.starts_with(['=', '<', '>']) {
+        return Err(format!("invalid condition '{condition}': the operators are = != > >= < <= ~"));
+    }
     if let Some(name) = field.strip_prefix("var.") {
         let as_text = json!(text).to_string();
         let test = match (serde_json::from_str::<Value>(text), operator) {
@@ -265,6 +271,12 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
             (Ok(Value::Number(_) | Value::Bool(_)), "$eq") => json!({"$in": [text, as_text]}),
             (Ok(Value::Number(_) | Value::Bool(_)), "$neq") => json!({"$notIn": [text, as_text]}),
             (Ok(_), _) | (_, "$like") => json!({operator: text}),
+            (Err(_), _) if is_ambiguous(text, operator) => {
+                return Err(format!(
+                    "the value in '{condition}' is ambiguous: write a number as in 10000.5, or a text in double quotes, as in \
+                     '{field}{sign}{as_text}'"
+                ));
+            }
             (Err(_), _) => json!({operator: as_text}),
         };
         return require(filter, "variables", &json!([{"name": name, "value": test}]));
@@ -290,6 +302,33 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
         _ => require(filter, field, &json!({operator: value}))?,
     }
     Ok(())
+}
+
+/// Whether a value that is not JSON could be meant as a number, although it would be compared as text.
+fn is_ambiguous(text: &str, operator: &str) -> bool {
+    let digits = |part: &str, count: RangeInclusive<usize>| {
+        count.contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    if !["$eq", "$neq"].contains(&operator) {
+        // Dates and times of day have the same order as their texts.
+        let begins = |separator: char, count: usize| {
+            text.split_once(separator).is_some_and(|(it, _)| digits(it, count..=count))
+        };
+        let is_text = text.chars().find(|it| it.is_alphanumeric()).is_some_and(|it| !it.is_numeric());
+        return !(is_text || begins('-', 4) || begins(':', 2));
+    }
+    // Other texts of digits, such as postal codes and versions, are common in tests for equality.
+    let unsigned = text.trim_start_matches(['-', '+']);
+    let parts = Vec::from_iter(unsigned.split(|it: char| it.is_whitespace() || ",.'\u{2019}_".contains(it)));
+    let [first, middle @ .., last] = &parts[..] else { return false };
+    let is_decimal = middle.is_empty() && unsigned.contains(',');
+    let is_grouped = digits(first, 1..=3)
+        && !first.starts_with('0')
+        && middle.iter().all(|part| digits(part, 3..=3))
+        && (!middle.is_empty() || last.len() == 3);
+    // An IPv4 address is more likely than billions with periods.
+    let is_address = parts.len() == 4 && unsigned.matches('.').count() == 3;
+    parts.iter().all(|part| digits(part, 1..=usize::MAX)) && (is_decimal || is_grouped && !is_address)
 }
 
 /// Adds a member to a filter so that it holds in addition to everything that is there.
@@ -378,6 +417,36 @@ mod tests {
                 let expected = each.iter().all(|filter| matches(filter, item));
                 assert_eq!(matches(&combined, item), expected, "{chosen:?} became {combined}; {item}");
             }
+        }
+    }
+
+    #[test]
+    fn what_could_be_a_number_is_not_compared_as_text() {
+        let sent = |condition: &str| {
+            let mut filter = Map::new();
+            add(condition, &mut filter).map(|()| filter["variables"][0].clone())
+        };
+        let numbers =
+            ["10,000", "1.000.000", "999,50", "10 000", "10\u{a0}000", "1'000", "-1,000.50", "1.000,5"];
+        for (number, sign) in numbers.iter().flat_map(|it| ["=", "!=", ">", "<="].map(|sign| (it, sign))) {
+            assert!(
+                sent(&format!("var.a{sign}{number}")).unwrap_err().contains("ambiguous"),
+                "{sign}{number}"
+            );
+            assert!(sent(&format!("var.a{sign}\"{number}\"")).is_ok(), "{sign}{number}");
+        }
+        for bound in ["", "10k", "$100", "100 EUR", "+5", ".5", "007", "31.1.2026"] {
+            assert!(sent(&format!("var.a>{bound}")).unwrap_err().contains("ambiguous"), "{bound}");
+        }
+        for text in ["01234", "1.2.3", "192.168.100.200", "030 123", "+49301234", "A-1,000", ""] {
+            assert_eq!(sent(&format!("var.a={text}")).unwrap()["value"]["$eq"], json!(text).to_string());
+        }
+        for text in ["2026-01-31", "09:30", "M", "A-17"] {
+            assert_eq!(sent(&format!("var.a>{text}")).unwrap()["value"]["$gt"], json!(text).to_string());
+        }
+        assert_eq!(sent(" var.a > 1000 "), Ok(json!({"name": "a", "value": {"$gt": "1000"}})));
+        for condition in ["var.a==5", "var.a<>5", "var.a=>5", "state!==ACTIVE"] {
+            assert!(sent(condition).unwrap_err().contains("the operators are"), "{condition}");
         }
     }
 

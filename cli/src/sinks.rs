@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tidemill_api::sinks::{SinkList, SinkReport, SinkTest};
 use tidemill_model::timer::units::Seconds;
 
+use super::confirmation::confirm_deletion;
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
 
@@ -76,10 +77,13 @@ enum Verb {
     /// Remove a sink
     ///
     /// Records that were already exported stay in the target. Removing `history` deletes the history of this broker and
-    /// disables it until the broker restarts.
+    /// disables it until the broker restarts, which needs a confirmation or --yes.
     Remove {
         /// Name of the sink
         name: String,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
     },
 }
 
@@ -95,9 +99,6 @@ fn define(
     settings: &Value,
 ) -> Result<SinkList, CliError> {
     connection.post_body::<SinkList>(&format!("/sinks/{}{route}", in_query(name)), settings)?;
-    if connection.topic.is_some() {
-        output::note("--topic does not restrict a sink; use --topics");
-    }
     // The definition stays, because its target may be down only for a moment.
     match test(connection, name) {
         Ok(response) => output::note(&response.result),
@@ -127,7 +128,12 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         }
         Some(Verb::Resume { name }) => connection.post_json(&format!("/sinks/{}/resume", in_query(name))),
         Some(Verb::Skip { name }) => connection.post_json(&format!("/sinks/{}/skip", in_query(name))),
-        Some(Verb::Remove { name }) => connection.post_json(&format!("/sinks/{}/remove", in_query(name))),
+        Some(Verb::Remove { name, yes }) => {
+            if name == "history" && !yes {
+                confirm_deletion("this broker's history, including all finished instances")?;
+            }
+            connection.post_json(&format!("/sinks/{}/remove", in_query(name)))
+        }
     }?;
     if json::is_requested() {
         json::print(json::renamed(json!(list), &[("sinks", "items")]));

@@ -1,7 +1,5 @@
 //! `tidemill topic`: creates, lists and deletes topics. A topic is a group of partitions with its own resources and logs.
 
-use std::io::IsTerminal;
-
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
 use serde_json::json;
@@ -125,14 +123,7 @@ impl Delete {
             )
         };
         if !self.dry_run && !self.yes {
-            if !std::io::stdin().is_terminal() {
-                return Err(CliError::other(
-                    "cannot ask for confirmation without a terminal; use --yes or --dry-run",
-                ));
-            }
-            if !crate::bulk::is_agreed(&format!("delete {}? [y/N] ", describe(&request(true)?))) {
-                return Err(CliError::other("nothing was deleted"));
-            }
+            crate::confirmation::confirm_deletion(&describe(&request(true)?))?;
         }
         let topic = request(self.dry_run)?;
         let done = if self.dry_run { "would delete" } else { "deleted" };

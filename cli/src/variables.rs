@@ -121,6 +121,7 @@ mod tests {
             check(in_file(blank).unwrap_err(), &["--variables from ", "it is empty"]);
         }
         check(read("@/not/there.json").unwrap_err().to_string(), &["/not/there.json", "No such file"]);
+        check(in_file(b"{\"a\": 1}\n{\"b\": 2}\n").unwrap_err(), &["line 2"]);
         check(read("[1]").unwrap_err().to_string(), &["--variables: expected a JSON object"]);
     }
 }

@@ -164,7 +164,7 @@ def deliberate_changes():
             broker.start()
             for _ in range(2):
                 broker.run("backup", "create")
-                broker.run("backup", "delete", *backup_ids(broker))
+                broker.run("backup", "delete", *backup_ids(broker), "--yes")
                 broker.run("status")
             broker.stop()
 

@@ -204,7 +204,8 @@ def broker_suites() -> Iterator[Step]:
     yield slow(suite("sizes/large", "broker.sizes", "--sizes", "10000,100000", cores=2))
     yield slow(suite("shares", "broker.shares", cores=0.6))
     yield slow(suite("parallel", "broker.parallel", cores=0.6))
-    for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation"):
+    for name in ("verbs", "cli_commands", "cli_options", "dev", "tenant_jobs", "dashboards", "batches", "selection",
+                 "search_filters", "isolation"):
         yield suite(name, f"broker.{name}")
     # On a share of a slow core, ten large cancellations or the compilation of a large model can exceed the request timeout.
     yield replace(suite("features/deployments", "broker.deployments"), is_exclusive=True)

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use tidemill_backup::time_text;
+use tidemill_broker::config::TimeZone;
 use tidemill_feel::temporal::{
     Date, LocalDateTime, LocalTime, Zone, ZonedDateTime, parse_date, parse_local_time,
 };
@@ -28,7 +29,7 @@ fn date(text: &str) -> Option<Date> {
 
 fn time(text: &str) -> Option<LocalTime> {
     let has_short_hour = text.find(':') == Some(1);
-    parse_local_time(&if has_short_hour { format!("0{text}") } else { text.replace(',', ".") })
+    parse_local_time(&format!("{}{}", if has_short_hour { "0" } else { "" }, text.replace(',', ".")))
 }
 
 fn zone(text: &str) -> Option<Zone> {
@@ -43,8 +44,8 @@ fn zone(text: &str) -> Option<Zone> {
     }
 }
 
-/// Reads a text at the time `now_ms`. Without a zone it is UTC, without a date the last time that a clock has shown it.
-fn read(text: &str, now_ms: i64) -> Option<i64> {
+/// The parts of a text, of which at least a date or a time is given.
+fn parts(text: &str) -> Option<(Option<Date>, LocalTime, Option<Zone>)> {
     // The T between date and time, as RFC 3339 has it.
     let is_date = |text: &str| text.chars().all(|it| it.is_ascii_digit() || "-./".contains(it));
     let text = match text.trim().split_once(['T', 't']) {
@@ -58,14 +59,40 @@ fn read(text: &str, now_ms: i64) -> Option<i64> {
     let time_end = rest.find(|it: char| !it.is_ascii_digit() && !":.,".contains(it)).unwrap_or(rest.len());
     let (clock, place) = rest.split_at(time_end);
     let time = if clock.is_empty() { LocalTime::MIDNIGHT } else { time(clock)? };
-    let place = place.trim();
-    let zone = if place.is_empty() { Zone::Offset(0) } else { zone(place)? };
-    let at = |date: Date| LocalDateTime { date, time }.at_zone(zone).map(ZonedDateTime::epoch_ms);
-    if let Some(day) = day {
-        return at(day);
+    let zone = if place.trim().is_empty() { None } else { Some(zone(place.trim())?) };
+    // The parser reads 24:00 as the start of the same day.
+    let day = if clock.starts_with("24") && day.is_some() { Some(day?.plus_days(1)?) } else { day };
+    Some((day, time, zone))
+}
+
+/// Reads a text at the time `now_ms`, on a machine in the zone `own`. A time without a date is its most recent occurrence.
+fn read(text: &str, now_ms: i64, own: &TimeZone) -> Result<i64, String> {
+    const INVALID: &str = "expected `latest` or a time such as 2026-01-31T14:30:05+01:00, '2026-01-31 14:30 Europe/Berlin' or '14:30 UTC'";
+    let (day, time, named) = parts(text).ok_or(INVALID)?;
+    let zone = named.unwrap_or(Zone::UTC);
+    let at = |date: Date| LocalDateTime { date, time }.at_zone(zone);
+    let latest = || {
+        let today = ZonedDateTime::from_instant(i128::from(now_ms) * NANOS_PER_MS, zone)?.local.date;
+        at(today).filter(|it| it.epoch_ms() <= now_ms).or_else(|| at(today.plus_days(-1)?))
+    };
+    let moment = day.map_or_else(latest, at).ok_or(INVALID)?;
+    let second = moment.epoch_ms().div_euclid(1_000);
+    if named.is_none() && (own.is_unknown || own.zone.span_at(second).offset != 0) {
+        return Err(format!(
+            "the time needs a zone, such as UTC, +01:00 or Europe/Berlin, because this machine does not use UTC ({})",
+            own.source
+        ));
     }
-    let today = ZonedDateTime::from_instant(i128::from(now_ms) * NANOS_PER_MS, zone)?.local.date;
-    at(today).filter(|ms| *ms <= now_ms).or_else(|| at(today.plus_days(-1)?))
+    // A time that occurs twice was resolved to the earlier instant, which is before the change of the offset.
+    let span = zone.span_at(second);
+    let is_repeated =
+        span.end.is_some_and(|end| second + i64::from(span.offset - zone.span_at(end).offset) >= end);
+    if is_repeated || moment.local.time != time {
+        return Err(
+            "the clocks of that zone skipped or repeated this time; use an offset such as +01:00".to_owned()
+        );
+    }
+    Ok(moment.epoch_ms())
 }
 
 impl FromStr for To {
@@ -77,14 +104,9 @@ impl FromStr for To {
         }
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let now_ms = i64::try_from(now.map_err(|error| error.to_string())?.as_millis()).unwrap_or(i64::MAX);
-        match read(text, now_ms) {
-            Some(ms) if ms > now_ms => Err(format!("{} is in the future", time_text(ms))),
-            Some(ms) => Ok(Self::Time(ms)),
-            None => Err(
-                "expected `latest` or a time such as 2026-01-31T14:30:05+01:00, '2026-01-31 14:30 Europe/Berlin' or \
-                 '2026-01-31 14:30' (UTC)"
-                    .to_owned(),
-            ),
+        match read(text, now_ms, &TimeZone::resolve(None).map_err(|error| error.to_string())?)? {
+            ms if ms > now_ms => Err(format!("{} is in the future", time_text(ms))),
+            ms => Ok(Self::Time(ms)),
         }
     }
 }
@@ -96,10 +118,33 @@ mod tests {
     /// 2026-01-31T14:30:05Z.
     const NOW_MS: i64 = 1_769_869_805_000;
 
+    fn read_in(zone: &str, text: &str) -> Result<i64, String> {
+        read(text, NOW_MS, &TimeZone::resolve(Some(zone)).unwrap())
+    }
+
+    #[test]
+    fn ambiguous_times_are_refused() {
+        for text in ["14:30", "2026-01-31", "2026-01-31 14:30"] {
+            assert!(read_in("America/New_York", text).unwrap_err().contains("needs a zone"), "{text}");
+        }
+        assert_eq!(read_in("America/New_York", "14:30:05 UTC"), Ok(NOW_MS));
+        assert_eq!(read_in("Europe/London", "14:30:05"), Ok(NOW_MS));
+        assert!(read_in("Europe/London", "2025-07-01 14:30").is_err());
+        for (time, is_valid) in [("01:59:59", true), ("02:00", false), ("02:59:59", false), ("03:00", true)] {
+            for day in ["2025-03-30", "2025-10-26"] {
+                assert_eq!(
+                    read_in("UTC", &format!("{day} {time} Europe/Berlin")).is_ok(),
+                    is_valid,
+                    "{day} {time}"
+                );
+            }
+        }
+    }
+
     #[test]
     fn times_are_read_as_people_type_them() {
         let check = |text: &str, before_now_s: i64| {
-            assert_eq!(read(text, NOW_MS), Some(NOW_MS - before_now_s * 1000), "{text}");
+            assert_eq!(read_in("UTC", text), Ok(NOW_MS - before_now_s * 1000), "{text}");
         };
         for text in [
             "2026-01-31T14:30:05Z",
@@ -120,6 +165,7 @@ mod tests {
         }
         check("2026-01-31 14:30", 5);
         check("9:30", 5 * 3600 + 5);
+        check("2026-01-30 24:00", 14 * 3600 + 30 * 60 + 5);
         check("14:31", 24 * 3600 - 55);
         check("2026-01-31", 14 * 3600 + 30 * 60 + 5);
         for text in [
@@ -134,14 +180,14 @@ mod tests {
             "T",
             "ü:1",
         ] {
-            assert_eq!(read(text, NOW_MS), None, "{text}");
+            assert!(read_in("UTC", text).unwrap_err().contains("expected"), "{text}");
         }
     }
 
     #[test]
     fn what_is_still_to_come_is_refused() {
         assert_eq!("Latest".parse(), Ok(To::Latest));
-        assert!("2999-01-01".parse::<To>().unwrap_err().contains("in the future"));
+        assert!("2999-01-01 UTC".parse::<To>().unwrap_err().contains("in the future"));
         assert!("x".parse::<To>().unwrap_err().contains("UTC"));
     }
 }

@@ -174,9 +174,6 @@ impl Source {
         if let Some(connection) = self.broker() {
             return broker::read(connection, take);
         }
-        if self.connection.topic.is_some() {
-            output::note("--topic applies only to a broker; the records of all topics are read");
-        }
         let Some(location) = self.archive.clone() else { return self.read_files(take) };
         let store = StoreSettings { location, key_file: self.backup_key_file.clone() }
             .open()

@@ -56,7 +56,7 @@ pub use intent::*;
 pub use json::{document_to_json, escape_json, message_pack_to_json, packed_to_json};
 pub use json_cache::JsonCache;
 pub use json_length::{JSON_BYTES_PER_BYTE_MAX, json_length};
-pub use json_text::{JsonError, json_to_message_pack};
+pub use json_text::{JsonError, first_json_to_message_pack, json_to_message_pack};
 pub use key::{KEY_PARTITION_SHIFT, compose_key, partition_of_key};
 pub use key_text::{KEY_TEXT_SUFFIX, KeyForm, is_key_name, json_size, json_with_key_texts};
 pub use list::{List, ListBuffer, put_nested};

@@ -67,7 +67,7 @@ fn change(
     let (deletes, notes) = (settings.deletions(&change), settings.notes(&change));
     match &deletes {
         _ if is_dry_run => {}
-        Some(data) if !is_confirmed && change.needs_confirmation() => {
+        Some(data) if !is_confirmed => {
             let message = format!(
                 "nothing was changed, because this would delete {data}; repeat it with --yes (confirm=true)"
             );

@@ -40,13 +40,6 @@ pub(crate) struct Change {
     new: ClusterSettings,
 }
 
-impl Change {
-    /// Whether it must be confirmed if it deletes data.
-    pub(crate) fn needs_confirmation(&self) -> bool {
-        self.setting.is_stored()
-    }
-}
-
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SettingsRequest(pub(crate) Option<HistoryLoss>);
 

@@ -99,5 +99,9 @@ fn pause(sinks: &Exporters, request: &AdminRequest) -> HttpResult<()> {
     let seconds = seconds
         .ok_or_else(|| HttpResponse::error(400, "seconds must be an integer"))?
         .unwrap_or(PAUSE_SECONDS_DEFAULT);
+    let seconds_max = tidemill_sinks::limits::SINK_PAUSE_MAX.as_secs();
+    if seconds > seconds_max {
+        return Err(HttpResponse::error(400, format!("a pause lasts at most {seconds_max} seconds")));
+    }
     sinks.pause(&request.parameter, Duration::from_secs(seconds)).map_err(refusal)
 }

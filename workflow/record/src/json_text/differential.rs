@@ -111,7 +111,8 @@ fn trailing_space_does_not_change_the_result() {
         let text = format!("[{}]\n!", (0..random.below(8)).map(|_| pick(&mut random)).collect::<String>());
         let [slow, fast] = [0, 40].map(|spaces| {
             let mut bytes = Vec::new();
-            json_to_message_pack(&(text.clone() + &" ".repeat(spaces)), &mut bytes).map(|()| bytes)
+            super::first_json_to_message_pack(&(text.clone() + &" ".repeat(spaces)), &mut bytes)
+                .map(|()| bytes)
         });
         assert_eq!(slow, fast, "{text}");
     }

@@ -17,15 +17,31 @@ use long_header::LongHeader;
 /// The maximal length of an unknown word that error positions take into account, bytes.
 const WORD_BYTES_MAX: usize = 256;
 
-/// Appends the MessagePack of the first JSON value of a text.
+/// Appends the MessagePack of a JSON text.
 ///
 /// # Errors
-/// A syntax error or an exceeded limit. Nothing is appended then.
+/// A syntax error, which includes text after the value, or an exceeded limit. Nothing is appended then.
 pub fn json_to_message_pack(text: &str, out: &mut Vec<u8>) -> Result<(), JsonError> {
+    convert(text, out, |parser| if parser.next().is_ok() { parser.unexpected() } else { Ok(()) })
+}
+
+/// Like [`json_to_message_pack`], but ignores any text after the first value.
+///
+/// # Errors
+/// A syntax error or an exceeded limit.
+pub fn first_json_to_message_pack(text: &str, out: &mut Vec<u8>) -> Result<(), JsonError> {
+    convert(text, out, |_| Ok(()))
+}
+
+fn convert(
+    text: &str,
+    out: &mut Vec<u8>,
+    check_rest: fn(&mut Parser<'_, '_>) -> ParseResult,
+) -> Result<(), JsonError> {
     let start = out.len();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut parser = Parser { text, at: 0, out, long: Vec::new(), unescaped: String::new() };
-    match parser.value(DEPTH_MAX) {
+    match parser.value(DEPTH_MAX).and_then(|()| check_rest(&mut parser)) {
         Ok(()) => {
             let long = parser.long;
             if !long.is_empty() {

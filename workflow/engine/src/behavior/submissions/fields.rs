@@ -6,7 +6,7 @@ use tidemill_feel::budget;
 use tidemill_model::encoding;
 use tidemill_record::message_pack::{NIL, Reader, Token, is_object, items};
 use tidemill_record::submission::is_same_value;
-use tidemill_record::{Document, json_to_message_pack, packed_to_json};
+use tidemill_record::{Document, first_json_to_message_pack, packed_to_json};
 
 use super::rules::{Checker, Rules};
 
@@ -19,7 +19,8 @@ const UNITS_PER_VALUE: usize = 64;
 pub(super) fn packed(resource: &[u8]) -> Option<Vec<u8>> {
     budget::charge(4 * resource.len());
     let mut schema = Vec::new();
-    json_to_message_pack(&encoding::decode(resource).ok()?, &mut schema).ok().map(|()| schema)
+    // A deployment accepts text after the schema, as Zeebe does.
+    first_json_to_message_pack(&encoding::decode(resource).ok()?, &mut schema).ok().map(|()| schema)
 }
 
 /// The part of a form that is bound to one value.

@@ -311,6 +311,13 @@ async fn create(
     let topic = topics::choose_own(&context, tenants, topic_key.unwrap_or(0))?;
     let selection = select(state, criteria, searched_partitions(&context, &keys)?).await?;
     selection.check_topic(&topic)?;
+    // Camunda's clients would not notice `incompletePartitions`, so only a plan can be incomplete.
+    if let Some(partition) = selection.incomplete_partitions.first().filter(|_| !plan_only) {
+        let detail = format!(
+            "The history of partition {partition} is lagging, so the selection could be incomplete; try again later"
+        );
+        return Err(Problem::new(503, "UNAVAILABLE", detail));
+    }
     context.options.topic = Some(topic.name);
     let pace = checked_pace(pace, selection.largest_partition())?;
     let batch_operation_type = operation.operation_type.name();

@@ -179,7 +179,7 @@ impl<'a> Scan<'a> {
         };
         let operations = match required("batchOperationKey") {
             None => all_operations(context).await?,
-            Some(key) => match Progress::of(&context.principal, key).await {
+            Some(key) => match Progress::of(context, key).await {
                 Err(problem) if problem.status == 404 => Vec::new(),
                 progress => vec![progress?],
             },

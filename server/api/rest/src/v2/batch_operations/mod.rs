@@ -24,7 +24,7 @@ use tidemill_dispatch::{RequestContext, call};
 
 use super::Done;
 use crate::Routes;
-use crate::extract::{Caller, Context};
+use crate::extract::Context;
 use crate::json_body::{Optional, SearchBody};
 use crate::key::KeyOf;
 use crate::problem::{ApiResult, Problem};
@@ -103,8 +103,8 @@ fn checked_pace(pace: Pace, canary_partition: i32) -> ApiResult<BatchPace> {
     })
 }
 
-async fn get(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<BatchOperationResponse>> {
-    Ok(Json(Progress::of(&principal, key).await?.response()))
+async fn get(KeyOf(key): KeyOf, Context(context): Context) -> ApiResult<Json<BatchOperationResponse>> {
+    Ok(Json(Progress::of(&context, key).await?.response()))
 }
 
 async fn search(Context(context): Context, SearchBody(body): SearchBody) -> ApiResult<Found> {
@@ -126,7 +126,7 @@ async fn change(key: i64, change: BatchChange, context: &RequestContext) -> ApiR
 
 /// Loads an operation whose state allows a change.
 async fn open(context: &RequestContext, key: i64, doing: &str) -> ApiResult<Progress> {
-    let progress = Progress::of(&context.principal, key).await?;
+    let progress = Progress::of(context, key).await?;
     let state = progress.state();
     if progress.has_ended() {
         let detail =

@@ -5,7 +5,7 @@ use tidemill_api::batches::{BatchOperationResponse, Pace};
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::commands::BatchPace;
-use tidemill_dispatch::{query, query_page, topics};
+use tidemill_dispatch::{RequestContext, query, query_page, topics};
 use tidemill_record::partition_of_key;
 use tidemill_record::query::{GetBatch, ListBatches};
 
@@ -78,10 +78,12 @@ pub(super) fn not_found(key: i64) -> Problem {
 
 impl Progress {
     /// Queries all partitions.
-    pub(super) async fn of(principal: &Principal, key: i64) -> ApiResult<Self> {
+    pub(super) async fn of(context: &RequestContext, key: i64) -> ApiResult<Self> {
+        let principal = &context.principal;
         // The first partition of a topic creates its operations.
         let topic = topics::of_key(principal, key)
-            .filter(|topic| i64::from(topic.first_partition) == partition_of_key(key));
+            .filter(|topic| i64::from(topic.first_partition) == partition_of_key(key))
+            .filter(|topic| context.options.topic.as_ref().is_none_or(|name| *name == topic.name));
         let mut parts = Vec::new();
         for partition in topic.iter().flat_map(|topic| topic.partitions()) {
             // A partition may have removed it already.
