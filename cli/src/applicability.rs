@@ -61,7 +61,6 @@ const CLUSTER_WIDE: &[&str] = &[
     "listeners",
     "log",
     "login",
-    "standby",
     "topic",
     "user",
 ];

@@ -100,7 +100,7 @@ pub struct Delete {
     /// ID of the backup
     id: BackupId,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(long, short = 'y')]
     yes: bool,
     #[command(flatten)]
     place: Place,

@@ -61,7 +61,7 @@ struct Confirmation {
     #[arg(long)]
     dry_run: bool,
     /// Make the change even if it deletes data
-    #[arg(long)]
+    #[arg(long, short = 'y')]
     yes: bool,
 }
 

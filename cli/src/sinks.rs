@@ -82,7 +82,7 @@ enum Verb {
         /// Name of the sink
         name: String,
         /// Do not ask for confirmation
-        #[arg(long)]
+        #[arg(long, short = 'y')]
         yes: bool,
     },
 }

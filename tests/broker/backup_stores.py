@@ -134,7 +134,7 @@ def retries():
         expect(not any(s3.faults.values()), f"faults that were not injected: {s3.faults}")
         # Another process must recognize its own lock: only a broker takes back a lock that has its name.
         s3.faults = {("GET", "p/tidemill-backups"): [503] * 9, ("PUT", "p/lock"): [DROP_RESPONSE]}
-        broker.run("backup", "delete", "1", *store)
+        broker.run("backup", "delete", "1", *store, "--yes")
         expect(not any(s3.faults.values()), f"faults that were not injected: {s3.faults}")
 
 

@@ -357,7 +357,7 @@ def interrupted():
         for number in states:
             broker.run("backup", "verify", number, "--backup-store", store)
         for number in states:
-            broker.run("backup", "delete", number)
+            broker.run("backup", "delete", number, "--yes")
         left = [path for path in (pathlib.Path(folder) / "store" / "chunks").rglob("*") if path.is_file()]
         expect(not left and not listed(broker), f"left over: {left[:3]} {listed(broker)}")
         return f"{made['bytes']} and {last['bytes']} bytes; complete in spite of a kill: {len(states) - 2}"
@@ -471,7 +471,7 @@ def bucket():
             broker.run("backup", "verify", made["id"], *place)
             with restored(broker, store, str(made["id"]), "--backup-key-file", key) as new:
                 said = check_restored(new, *seen)
-            broker.run("backup", "delete", made["id"], *place)
+            broker.run("backup", "delete", made["id"], *place, "--yes")
             broker.run("backup", "verify", "99999999999999", *place)
             expect("very-secret" not in broker.log(), "the log tells the secret")
             return said

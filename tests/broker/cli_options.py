@@ -3,6 +3,7 @@
   python -m tests.broker.cli_options [WORD...]
 """
 
+import json
 import re
 import shlex
 import sys
@@ -120,6 +121,22 @@ def trailing_text(broker):
     for text in ('{"a": {"b": 1}}, "c": 2}', '{"a": 1}\n{"c": 2}\n', "{} x", "null 1"):
         broker.fails("--variables", "create", "trailing", "--variables", text)
     same(broker.search("process-instances", processDefinitionId="trailing"), [])
+
+
+@suite.check("a condition selects what it says, or is refused")
+def conditions(broker):
+    deploy(broker, "order")
+    orders = {"A": {"total": 10, "name": "acme"}, "B": {"total": 1250, "name": "globex"}, "C": {"total": 20_000, "name": "acne"}}
+    for name, variables in orders.items():
+        broker.run("create", "order", "--business-id", name, "--variables", json.dumps(variables))
+    search = ["search", "instances", "processDefinitionId=order"]
+    for condition, expected in {
+        "var.total > 1000": "BC", "var.total!=10": "BC", 'businessId!="A"': "BC", "businessId = B": "B", "var.name~ac*": "AC",
+        "var.name~*x": "B", "var.name~*m*": "A", 'var.name~"ac?e"': "AC", 'var.name!="acme"': "BC",
+    }.items():
+        same((condition, "".join(sorted(it["businessId"] for it in broker.json(*search, condition)["items"]))), (condition, expected))
+    for condition in ("var.total>10,000", "var.total>5.000", "var.name!='acme'", "businessId!="):
+        broker.fails(condition, "cancel", "--filter", condition, "--yes")
 
 
 @suite.check("a bulk command fails while the history lags, and succeeds when it is repeated")

@@ -141,7 +141,9 @@ def unreachable(old):
         cluster.start([first, second])
         eventually("the refusal", lambda: third.log_lines("refusing a broker that runs an older release"))
         time.sleep(3)
-        same([it.get("/cluster")["formats"]["inUse"] for it in cluster.brokers], ["0.1.0"] * 3)
+        same([it.get("/cluster")["formats"]["inUse"] for it in (first, second)], ["0.1.0"] * 2)
+        # Without its peers, the upgraded broker cannot tell whether the cluster needs a login.
+        third.get("/cluster", 503)
         third.stop()
         third.binary = old
         third.fails_to_start("needs Tidemill 0.6.0")
@@ -153,6 +155,19 @@ def unreachable(old):
         cluster.wait_for_leaders()
         eventually("the formats", lambda: [it["formats"] for it in first.get("/cluster")["brokers"]] == ["0.5.0"] * 3)
         finish_instances(first, json.loads((cluster.directory / "expected.json").read_text())["instances"])
+
+
+@suite.check("an upgraded broker without a replica of partition 1 serves while the others run 0.5")
+def without_catalog(old):
+    with Cluster(3, replicas=1, binary=old) as cluster:
+        cluster.wait_for_leaders()
+        cluster.brokers[0].run("deploy", PROCESS)
+        for broker in reversed(cluster.brokers):
+            broker.stop()
+            broker.binary = TIDEMILL
+            broker.start()
+            cluster.wait_for_leaders()
+            retry(OUTAGE, broker.create, PROCESS.stem)
 
 
 @suite.check("a stale spare broker does not finish a rolling upgrade, whether or not it reaches a peer at its start")

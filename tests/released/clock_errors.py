@@ -133,7 +133,7 @@ def flags():
     with Site() as site:
         unpack(ARCHIVE, site.folder)
         contains(tidemill("backup", "list", "--backup-store", f"file://{site.folder}/corrupt").stdout, "failed", "corrupt")
-        tidemill("backup", "delete", 2, "--backup-store", f"file://{site.folder}/rollback")
+        tidemill("backup", "delete", 2, "--backup-store", f"file://{site.folder}/rollback", "--yes")
         same(list(site.folder.glob("rollback/**/uncollected")), [])
 
 

@@ -512,7 +512,7 @@ def release_checks() -> Iterator[Step]:
         )
         if release not in ("0.1", "0.2"):
             # Later releases already give each cluster its own ID. Only 0.5 stores its masks.
-            only = {"0.3": ["sinks", "clusters"], "0.4": ["sinks"], "0.5": ["survive", "unfinished", "stale"]}[release]
+            only = {"0.3": ["sinks", "clusters"], "0.4": ["sinks"], "0.5": ["survive", "unfinished", "stale", "serves"]}[release]
             yield slow(suite(f"upgrade/state/{release}", "cluster.upgraded_state", old, *only, after=[install]))
         if release == "0.5":
             yield slow(suite("upgrade/status", "cluster.status", "--old", old, after=[install]))

@@ -67,9 +67,10 @@ fn parts(text: &str) -> Option<(Option<Date>, LocalTime, Option<Zone>)> {
 
 /// Reads a text at the time `now_ms`, on a machine in the zone `own`. A time without a date is its most recent occurrence.
 fn read(text: &str, now_ms: i64, own: &TimeZone) -> Result<i64, String> {
-    const INVALID: &str = "expected `latest` or a time such as 2026-01-31T14:30:05+01:00, '2026-01-31 14:30 Europe/Berlin' or '14:30 UTC'";
+    const INVALID: &str = "expected `latest` or a time such as 2026-01-31T14:30:05+01:00, '2026-01-31 14:30 Europe/Berlin' \
+                           or '14:30 UTC'";
     let (day, time, named) = parts(text).ok_or(INVALID)?;
-    let zone = named.unwrap_or(Zone::UTC);
+    let zone = named.unwrap_or(own.zone);
     let at = |date: Date| LocalDateTime { date, time }.at_zone(zone);
     let latest = || {
         let today = ZonedDateTime::from_instant(i128::from(now_ms) * NANOS_PER_MS, zone)?.local.date;
@@ -77,14 +78,14 @@ fn read(text: &str, now_ms: i64, own: &TimeZone) -> Result<i64, String> {
     };
     let moment = day.map_or_else(latest, at).ok_or(INVALID)?;
     let second = moment.epoch_ms().div_euclid(1_000);
-    if named.is_none() && (own.is_unknown || own.zone.span_at(second).offset != 0) {
+    let span = zone.span_at(second);
+    if named.is_none() && (own.is_unknown || span.offset != 0) {
         return Err(format!(
             "the time needs a zone, such as UTC, +01:00 or Europe/Berlin, because this machine does not use UTC ({})",
             own.source
         ));
     }
     // A time that occurs twice was resolved to the earlier instant, which is before the change of the offset.
-    let span = zone.span_at(second);
     let is_repeated =
         span.end.is_some_and(|end| second + i64::from(span.offset - zone.span_at(end).offset) >= end);
     if is_repeated || moment.local.time != time {
@@ -130,6 +131,7 @@ mod tests {
         assert_eq!(read_in("America/New_York", "14:30:05 UTC"), Ok(NOW_MS));
         assert_eq!(read_in("Europe/London", "14:30:05"), Ok(NOW_MS));
         assert!(read_in("Europe/London", "2025-07-01 14:30").is_err());
+        assert!(read_in("Europe/London", "2025-10-26 01:30").is_err());
         for (time, is_valid) in [("01:59:59", true), ("02:00", false), ("02:59:59", false), ("03:00", true)] {
             for day in ["2025-03-30", "2025-10-26"] {
                 assert_eq!(

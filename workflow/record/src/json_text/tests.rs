@@ -22,7 +22,6 @@ fn values_are_printed_as_by_zeebe() {
     check("[18446744073709551615, -9223372036854775808]", "[18446744073709551615,-9223372036854775808]");
     check("[1e7, 1.5e-4, -0.0, 123456.7, -0]", "[1.0E7,1.5E-4,-0.0,123456.7,0]");
     check("[1e999, -1e999, 1e-999]", "[\"Infinity\",\"-Infinity\",0.0]");
-    check("{\"a\":1} xyz", "{\"a\":1}");
     check("\u{feff}{'a':'it\\'s \"x\"'}", r#"{"a":"it's \"x\""}"#);
     check(
         r#"["\ud800x", "\udc00", "\ud83d\ud83d\ude00", "\u0001\/"]"#,
@@ -52,6 +51,14 @@ fn check_rejected(json: &str, line: usize, column: usize) {
     let mut bytes = vec![1];
     assert_eq!(json_to_message_pack(json, &mut bytes), Err(JsonError::Malformed { line, column }), "{json}");
     assert_eq!(bytes, [1]);
+}
+
+/// Zeebe ignores it, and so loses variables.
+#[test]
+fn text_after_the_value_is_rejected() {
+    check_rejected("{\"a\":1} xyz", 1, 9);
+    check_rejected("{\"a\":1}\n{\"b\":2}", 2, 1);
+    check("{\"a\":1} \t\r\n", "{\"a\":1}");
 }
 
 /// The positions are those in the errors of Zeebe's gateway.
