@@ -269,8 +269,10 @@ def odd_numbers(client):
 
 def lenient_documents(client):
     deep = nested_json(1000)
-    for text, expected in (("{'a':1}", '"a":1'), ('{"a":"\\ud800"}x', '"a":"?"'), (deep, deep[1:-1])):
+    for text, expected in (("{'a':1}", '"a":1'), ('{"a":"\\ud800"}', '"a":"?"'), (deep, deep[1:-1])):
         client.call("CreateProcessInstance", create(text.replace("{", '{"type":"lenient",', 1)))
         (job,) = client.activate("lenient", wait_ms=30_000)
         client.complete(job)
         assert expected in job.variables, f"{job.variables} came back for {text}"
+    # Zeebe ignores the text after the object, and so loses variables.
+    expect_refused("INVALID_ARGUMENT", "Invalid JSON", client.call, "CreateProcessInstance", create('{"a":1},"b":2}'))
