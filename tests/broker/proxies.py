@@ -192,7 +192,7 @@ def outbound():
         commands = [
             [*broker.command()[1:], "--rest-addr", broker.rest],
             ["login", "--issuer", target.url, *addresses],
-            ["backup", "list", "--backup-store", "s3://bucket/prefix", *addresses],
+            ["backup", "list", "--backup-store", "s3://bucket/prefix"],
         ]
         for variables, expected in [
             ({"http_proxy": proxy.url, "no_proxy": "192.0.2.0/24"}, proxy),
