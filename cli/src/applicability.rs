@@ -152,7 +152,7 @@ pub fn hide(command: Command, path: &str) -> Command {
 pub fn check(root: &ArgMatches) -> Result<(), clap::Error> {
     let levels = Vec::from_iter(std::iter::successors(root.subcommand(), |(_, inner)| inner.subcommand()));
     let path = Vec::from_iter(levels.iter().map(|(name, _)| *name)).join(" ");
-    let (_, matches) = levels.last().expect("there is always a verb");
+    let (_, matches) = levels.last().expect("there is always a subcommand");
     for rule in rules_of(&path).filter(|rule| rule.conditions.iter().all(|when| when.holds(matches))) {
         if let Some(id) = rule.options.iter().find(|id| source(matches, id) == Some(ValueSource::CommandLine))
         {

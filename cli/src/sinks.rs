@@ -76,8 +76,8 @@ enum Verb {
     },
     /// Remove a sink
     ///
-    /// Records that were already exported stay in the target. Removing `history` deletes the history of this broker and
-    /// disables it until the broker restarts, which needs a confirmation or --yes.
+    /// Records that were already exported stay in the target. Removing `history` needs a confirmation or --yes. It
+    /// deletes the history of this broker and disables it until the broker restarts.
     Remove {
         /// Name of the sink
         name: String,

@@ -61,7 +61,10 @@ fn parts(text: &str) -> Option<(Option<Date>, LocalTime, Option<Zone>)> {
     let time = if clock.is_empty() { LocalTime::MIDNIGHT } else { time(clock)? };
     let zone = if place.trim().is_empty() { None } else { Some(zone(place.trim())?) };
     // The parser reads 24:00 as the start of the same day.
-    let day = if clock.starts_with("24") && day.is_some() { Some(day?.plus_days(1)?) } else { day };
+    let day = match day {
+        Some(day) if clock.starts_with("24") => Some(day.plus_days(1)?),
+        _ => day,
+    };
     Some((day, time, zone))
 }
 

@@ -355,4 +355,9 @@ mod tests {
         let schema = format!(r#"{{"components": [{{"key": "{}"}}]}}"#, "a.".repeat(100_000));
         assert!(Field::of_form(&packed(schema.as_bytes()).unwrap()).members.is_empty());
     }
+
+    #[test]
+    fn text_after_the_schema_is_ignored() {
+        assert_eq!(packed(format!("{FORM} more").as_bytes()).unwrap(), packed(FORM.as_bytes()).unwrap());
+    }
 }
