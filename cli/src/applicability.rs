@@ -15,14 +15,20 @@ enum When {
     Without(&'static [&'static str]),
     /// This one has one of the values, also by default.
     Is(&'static str, &'static [&'static str]),
+    /// This one has another value.
+    Not(&'static str, &'static str),
+    /// This one has a value, also from the profile.
+    Has(&'static str),
+    /// No address or URL uses TLS.
+    InClearText,
 }
 
-use When::{Is, With, Without};
+use When::{Has, InClearText, Is, Not, With, Without};
 
 /// Options that have no effect if all conditions hold.
 #[derive(Debug)]
 struct Rule {
-    /// Each one includes its subcommands.
+    /// Each one includes its subcommands. Without any, the rule is for all commands that have its options.
     commands: &'static [&'static str],
     options: &'static [&'static str],
     conditions: &'static [When],
@@ -51,6 +57,7 @@ const CLUSTER_WIDE: &[&str] = &[
     "cluster failover",
     "cluster rebalance",
     "cluster remove-node",
+    "cluster replace-original",
     "cluster reset-clock",
     "cluster status",
     "cluster transfer",
@@ -98,13 +105,19 @@ const RULES: &[Rule] = &[
         "without --records or --archive, because the broker applies its own settings"),
     rule(BACKUPS, BROKER, &[With("backup_store")], "with --backup-store or TIDEMILL_BACKUP_STORE"),
     rule(BACKUPS, &["backup_key_file"], &[Without(&["backup_store"])], "without --backup-store"),
-    rule(&["backup restore"], &["cluster_size", "replication_factor", "document_store"], &[With("isolated")], "with --isolated"),
+    rule(&["backup restore"], &["cluster_size", "replication_factor", "document_store", "replace_original"], &[With("isolated")],
+        "with --isolated"),
     rule(&["user add", "user list", "user remove", "user set-password"], BROKER, &[With("users_file")],
         "with --users-file or TIDEMILL_USERS_FILE"),
     rule(&["user add"], &["password_min_length"], &[Without(&["password_stdin"])], "without --password-stdin"),
     rule(&["sinks change"], &["from"], &[], "here, because the sink keeps its position"),
     rule(MOVES, &["wait_seconds"], &[With("no_wait")], "with --no-wait"),
     rule(&["doctor"], BROKER, &[Without(&["bundle"])], "without --bundle"),
+    rule(&[], &["user"], &[Has("token")], "while TIDEMILL_TOKEN or the profile has a token"),
+    rule(&[], &["ca", "client_cert", "client_key"], &[InClearText], "without an address that starts with https://"),
+    rule(&["load"], &["jobs_at_once", "job_timeout", "job_type", "workers", "work_ms"], &[Is("worker_mode", &["none"])],
+        "with --worker-mode none"),
+    rule(&["load"], &["payment_ms"], &[Not("workload", "order")], "without --workload order"),
     rule(&["load"], &["rate"], &[Is("mode", &["closed"])], "without --mode open"),
     rule(&["load"], &["job_type"], &[Is("workload", &["order"])], "with --workload order"),
 ];
@@ -112,11 +125,16 @@ const RULES: &[Rule] = &[
 impl When {
     fn holds(self, matches: &ArgMatches) -> bool {
         let is_set = |id: &str| source(matches, id).is_some_and(|source| source != ValueSource::DefaultValue);
+        let values = |id: &str| matches.try_get_raw(id).ok().flatten().into_iter().flatten();
         match self {
             With(id) => is_set(id),
             Without(ids) => !ids.iter().any(|id| is_set(id)),
-            Is(id, values) => {
-                matches.get_raw(id).into_iter().flatten().any(|value| values.iter().any(|it| value == *it))
+            Is(id, wanted) => values(id).any(|value| wanted.iter().any(|it| value == *it)),
+            Not(id, other) => values(id).all(|value| value != other),
+            Has(id) => values(id).next().is_some(),
+            InClearText => {
+                let mut all = matches.ids().flat_map(|id| values(id.as_str()));
+                !all.any(|value| value.to_string_lossy().to_ascii_lowercase().contains("https://"))
             }
         }
     }
@@ -132,7 +150,9 @@ fn is_within(path: &str, command: &str) -> bool {
 }
 
 fn rules_of(path: &str) -> impl Iterator<Item = &'static Rule> {
-    RULES.iter().filter(move |rule| rule.commands.iter().any(|command| is_within(path, command)))
+    RULES.iter().filter(move |rule| {
+        rule.commands.is_empty() || rule.commands.iter().any(|command| is_within(path, command))
+    })
 }
 
 /// Removes the options that never apply to a command from its help, and keeps the environment and the profile from setting them.
@@ -188,13 +208,15 @@ mod tests {
             let find = |id: &str| {
                 command.get_arguments().find(|it| it.get_id() == id).unwrap_or_else(|| panic!("{path}: {id}"))
             };
-            for rule in rules_of(path) {
+            let has_options = |rule: &&Rule| command.get_arguments().any(|it| it.get_id() == rule.options[0]);
+            for rule in rules_of(path).filter(|rule| !rule.commands.is_empty() || has_options(rule)) {
                 for id in rule.options {
                     assert_eq!(find(id).get_long(), Some(&*id.replace('_', "-")), "{path}");
                 }
                 for when in rule.conditions {
                     match when {
-                        With(id) => _ = find(id),
+                        With(id) | Has(id) | Not(id, _) => _ = find(id),
+                        InClearText => {}
                         Without(ids) => ids.iter().for_each(|id| _ = find(id)),
                         Is(id, values) => {
                             let valid = find(id).get_possible_values();

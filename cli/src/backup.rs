@@ -3,7 +3,7 @@
 mod moment;
 
 use std::fs::OpenOptions;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,6 +16,7 @@ use tidemill_backup::{
     BackupId, Key, Location, Overview, Progress, RestoreTarget, State, delete, list, time_text,
 };
 use tidemill_core::ids::BrokerId;
+use tidemill_dispatch::Reason;
 use tidemill_recovery::{Restore, StoreSettings, verify_backup};
 
 use crate::connection::Connection;
@@ -24,6 +25,9 @@ use moment::To;
 
 /// The time between two requests for the state of a running backup.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often a backup is requested again while another one runs. The broker waits for ten seconds each time.
+const BUSY_RETRY_COUNT: usize = 360;
 
 /// Subcommands.
 #[derive(Subcommand, Debug)]
@@ -42,7 +46,7 @@ pub enum Verb {
     /// Run this command once for each broker of the new cluster, with that broker's --node-id and otherwise identical
     /// options. Then start all of the brokers. The old cluster can keep running, because the new cluster ignores it.
     ///
-    /// If the brokers ran with --backup-log, use --to to restore any point in time that `tidemill backup list` shows.
+    /// Use --to to restore any point in time that `tidemill backup list` shows.
     Restore(Box<RestoreArguments>),
     /// Delete a backup and the data that no other backup uses
     ///
@@ -58,7 +62,7 @@ pub enum Verb {
 /// Options of `create`.
 #[derive(Args, Debug)]
 pub struct Create {
-    /// Numeric ID of the backup, greater than all earlier IDs [default: the current time, such as 20260131235959]
+    /// Numeric ID of the backup [default: the current time, such as 20260131235959]
     id: Option<BackupId>,
     #[command(flatten)]
     connection: Connection,
@@ -156,6 +160,11 @@ pub struct RestoreArguments {
     /// Restore all partitions to one broker for a test, as a copy that uses no peers, sinks, connectors or external stores
     #[arg(long, conflicts_with_all = ["copy", "once"])]
     isolated: bool,
+    /// Whether the original cluster has stopped for good. Otherwise, connectors and sinks are paused until
+    /// `tidemill cluster replace-original` [default: ask on a terminal, else false]
+    #[arg(long, env = "TIDEMILL_REPLACE_ORIGINAL", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true")]
+    replace_original: Option<bool>,
 }
 
 fn restore_name(text: &str) -> Result<String, &'static str> {
@@ -187,7 +196,18 @@ fn create(arguments: &Create) -> Result<(), CliError> {
         Some(id) => id,
         None => next_id(unchecked(connection)?.iter().map(|it| it.id.get()))?,
     };
-    connection.post_body::<Message>("/actuator/backups", &BackupRequest { backup_id: json!(id) })?;
+    let start =
+        || connection.post_body::<Message>("/actuator/backups", &BackupRequest { backup_id: json!(id) });
+    let mut started = start();
+    for _ in 0..BUSY_RETRY_COUNT {
+        let is_busy = |it: &&CliError| {
+            matches!(it, CliError::Answered { status: 409, .. }) && it.has_reason(Reason::Unavailable)
+        };
+        let Some(error) = started.as_ref().err().filter(is_busy) else { break };
+        output::note(&format!("waiting, because {}", output::escaped(&error.to_string())));
+        started = start();
+    }
+    started?;
     loop {
         let status: BackupStatus = connection.get_json(&format!("/actuator/backups/{id}"))?;
         match status.state.as_str() {
@@ -323,7 +343,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         (None, Some(id)) => RestoreTarget::Backup(id),
         (None, None) => return Err(CliError::other("specify a backup ID or --to TIME")),
     };
-    let restore = Restore {
+    let mut restore = Restore {
         store: arguments.place.settings()?,
         wanted,
         copy: arguments.copy,
@@ -335,13 +355,20 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         cluster_name: arguments.cluster_name.clone(),
         document_store: arguments.document_store.clone().filter(|_| !arguments.isolated),
         is_isolated: arguments.isolated,
+        replaces_original: false,
     };
     if restore.is_done().map_err(CliError::other)? {
         let text = "nothing was restored, because the data directory is in use or this broker has been restored before";
         output::text_or_json(text, json!({"nodeId": arguments.node_id, "skipped": true}));
         return Ok(());
     }
+    let question = "Has the original cluster stopped for good, so that this one may call its services and write to its sinks?";
+    let ask = || std::io::stdin().is_terminal() && crate::confirmation::is_agreed(question);
+    restore.replaces_original = !arguments.isolated && arguments.replace_original.unwrap_or_else(ask);
     let restored = restore.run(&Progress::default()).map_err(CliError::other)?;
+    if !restore.replaces_original && !arguments.isolated {
+        output::note(&format!("warning: {}", tidemill_cluster::COPY_NOTICE));
+    }
     restored.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
     let (identity, brokers) = (&restored.identity, &restored.brokers);
     if !brokers.contains(&identity.node_id) {
@@ -376,7 +403,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             "nodeId": identity.node_id, "clusterSize": identity.cluster_size, "brokers": brokers,
             "replicationFactor": identity.replication_factor, "partitions": identity.partitions,
             "withData": restored.with_data, "withoutData": restored.without_data, "topics": topics,
-            "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
+            "replacesOriginal": restore.replaces_original, "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
         });
         json::print(data);
         return Ok(());
@@ -396,7 +423,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         None => output::line(&format!("restored the state of backup {backup}")),
     }
     if let Some((count, store)) = &restored.documents {
-        output::line(&format!("restored {count} document(s) of backup {backup} to {store}"));
+        output::line(&format!("restored {count} document(s) to {store}"));
     }
     if brokers.len() > 1 {
         output::line(&format!(
@@ -423,6 +450,10 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
     };
     // A caller may be allowed to delete backups, but not to list them.
     let listed = if store.is_none() { unchecked(&arguments.connection).ok() } else { None };
+    let missing = || Err(CliError::Coded(tonic::Code::NotFound, format!("there is no backup {id}")));
+    if listed.as_ref().is_some_and(|all| all.iter().all(|it| it.id != id)) {
+        return missing();
+    }
     let may_be_only = match &store {
         Some(store) => tidemill_backup::is_only_backup(store, id).map_err(CliError::other)?,
         None => listed.as_deref().is_none_or(|all| is_only_backup(all, id)),
@@ -430,23 +461,19 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
     if may_be_only && !arguments.yes {
         let is = if store.is_none() && listed.is_none() { "may be" } else { "is" };
         crate::confirmation::confirm_deletion(&format!(
-            "backup {id}, which {is} the only complete backup of its cluster (without it, nothing can be restored and no log \
-             is archived until the next backup)"
+            "backup {id}, which {is} the only complete backup of its cluster, and its archived log"
         ))?;
     }
     if let Some(store) = store {
         let who = format!("`tidemill backup delete` (process {})", std::process::id());
         if !delete(&store, id, &who).map_err(CliError::other)? {
-            return Err(CliError::Coded(tonic::Code::NotFound, format!("there is no backup {id}")));
+            return missing();
         }
     } else {
         arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
     }
     match json::is_requested() {
         true => json::print(json!({"id": id})),
-        false if listed.is_some_and(|all| all.iter().all(|it| it.id != id)) => {
-            output::note(&format!("there is no backup {id}"))
-        }
         false => output::note(&format!("deleted backup {id}")),
     }
     Ok(())

@@ -1,10 +1,11 @@
 //! `tidemill delete`: deletes a deployed resource, or the history of a finished process instance.
 
 use clap::Subcommand;
-use serde_json::json;
+use serde_json::{Value, json};
 use tidemill_grpc::metadata::{DELETION_DRAINING, DELETION_METADATA};
 use tidemill_grpc::proto::gateway::DeleteResourceRequest;
 
+use super::confirmation::confirm_deletion;
 use super::connection::{Connection, block_on};
 use super::{CliError, output};
 
@@ -23,6 +24,9 @@ pub enum Verb {
         /// works even if the resource has already been deleted
         #[arg(long)]
         history: bool,
+        /// Do not ask for confirmation
+        #[arg(long, short = 'y')]
+        yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -33,6 +37,9 @@ pub enum Verb {
         /// Key of the process instance
         #[arg(value_name = "KEY")]
         key: i64,
+        /// Do not ask for confirmation
+        #[arg(long, short = 'y')]
+        yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -41,8 +48,39 @@ pub enum Verb {
 /// Runs the subcommand.
 pub fn run(verb: &Verb) -> Result<(), CliError> {
     match verb {
-        Verb::Resource { key, history, connection } => delete_resource(connection, *key, *history),
-        Verb::Instance { key, connection } => delete_instance(connection, *key),
+        Verb::Resource { key, history, yes, connection } => {
+            if *history && !yes {
+                confirm_deletion(&format!(
+                    "resource {key} and the history of {}",
+                    describe_instances(connection, *key)
+                ))?;
+            }
+            delete_resource(connection, *key, *history)
+        }
+        Verb::Instance { key, yes, connection } => {
+            if !yes {
+                let found =
+                    connection.get_json::<Value>(&format!("/v2/process-instances/{key}")).unwrap_or_default();
+                let process = found["processDefinitionId"]
+                    .as_str()
+                    .map(|id| format!(" of process {id}"))
+                    .unwrap_or_default();
+                confirm_deletion(&format!(
+                    "the history of instance {key}{process}, including its variables"
+                ))?;
+            }
+            delete_instance(connection, *key)
+        }
+    }
+}
+
+/// The caller may not be allowed to search, and the resource may be no process.
+fn describe_instances(connection: &Connection, key: i64) -> String {
+    let search = json!({"filter": {"processDefinitionKey": key.to_string()}, "page": {"limit": 1}});
+    let found = connection.post_body::<Value>("/v2/process-instances/search", &search).unwrap_or_default();
+    match found["items"][0]["processDefinitionId"].as_str() {
+        Some(id) => format!("at least {} instance(s) of process {id}", found["page"]["totalItems"]),
+        None => "all its instances or evaluations".to_owned(),
     }
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tidemill_api::workflow::{DocumentLink, DocumentPage, DocumentReference};
 use tidemill_model::timer::units::Seconds;
 
+use super::confirmation::confirm_deletion;
 use super::connection::{Connection, in_query};
 use super::{CliError, files, json, output};
 
@@ -28,7 +29,13 @@ pub enum Verb {
     /// Print a temporary download URL. This requires an S3 document store
     Link(Link),
     /// Delete a document
-    Delete(Target),
+    Delete {
+        #[command(flatten)]
+        target: Target,
+        /// Do not ask for confirmation
+        #[arg(long, short = 'y')]
+        yes: bool,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -71,6 +78,9 @@ pub struct Download {
     /// Content hash of the document, if you specify only its ID
     #[arg(long)]
     hash: Option<String>,
+    /// Replace a file that has other content without asking
+    #[arg(long, short = 'y')]
+    yes: bool,
 }
 
 #[derive(Args, Debug)]
@@ -99,8 +109,11 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
             output::result(json!(link), &link.url);
             Ok(())
         }
-        Verb::Delete(target) => {
+        Verb::Delete { target, yes } => {
             let (id, path) = target.path("", None)?;
+            if !yes {
+                confirm_deletion(&format!("document {id}"))?;
+            }
             target.connection.delete_in_topic(&path)?;
             output::result(json!({"documentId": id}), &format!("deleted document {id}"));
             Ok(())
@@ -212,6 +225,10 @@ impl Download {
             let mut out = std::io::stdout().lock();
             let written = out.write_all(&content).and_then(|()| out.flush());
             return written.map_err(CliError::failed("cannot write to standard output"));
+        }
+        let has_content = fs::metadata(&self.file).is_ok_and(|it| it.is_file() && it.len() > 0);
+        if has_content && !self.yes && files::read_start(&self.file, content.len() as u64 + 1)? != content {
+            confirm_deletion(&format!("the current content of {}", self.file.display()))?;
         }
         fs::write(&self.file, &content).map_err(files::failed("write", &self.file))?;
         let (file, size) = (self.file.to_string_lossy(), content.len());

@@ -5,12 +5,15 @@ mod dead_letters;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tidemill_api::sinks::{SinkList, SinkReport, SinkTest};
+use tidemill_api::sinks::{SinkList, SinkReport, SinkState, SinkTest};
 use tidemill_model::timer::units::Seconds;
 
 use super::confirmation::confirm_deletion;
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
+
+/// The lag up to which a running sink can be removed without a confirmation.
+const LAG_SECONDS_MAX: f64 = 5.0;
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -76,8 +79,8 @@ enum Verb {
     },
     /// Remove a sink
     ///
-    /// Records that were already exported stay in the target. Removing `history` needs a confirmation or --yes. It
-    /// deletes the history of this broker and disables it until the broker restarts.
+    /// Records that were already exported stay in the target. Removing a sink that lags needs a confirmation or --yes, and
+    /// so does removing `history`, which deletes the history of this broker and disables it until the broker restarts.
     Remove {
         /// Name of the sink
         name: String,
@@ -109,12 +112,42 @@ fn define(
     connection.get_json("/sinks")
 }
 
+/// Refuses a sink for all topics if the environment or the profile limits other commands to one.
+fn with_clear_topics(settings: Value) -> Result<Value, CliError> {
+    let variable = std::env::var("TIDEMILL_TOPIC").ok().filter(|it| !it.is_empty());
+    match variable.or(crate::profile::read()?.remove("topic")) {
+        Some(topic) if settings.get("topics").or(settings.get("tenants")).is_none() => {
+            Err(CliError::invalid(format!(
+                "TIDEMILL_TOPIC or the profile names the topic {topic}, but the sink would export all topics; add --topics {topic}, \
+             or --set topics=[] for all"
+            )))
+        }
+        _ => Ok(settings),
+    }
+}
+
+/// Describes the data that is lost with a sink, if there is any.
+fn loss_of(connection: &Connection, name: &str) -> Result<Option<String>, CliError> {
+    if name == "history" {
+        return Ok(Some("this broker's history, including all finished instances".to_owned()));
+    }
+    let list: SinkList = connection.get_json("/sinks")?;
+    let own = list.sinks.iter().filter(|it| it.kind.is_some() && it.status.sink == name);
+    // A working sink is always a moment behind.
+    let lagging =
+        own.filter(|it| it.status.state != SinkState::Running || it.status.lag_seconds > LAG_SECONDS_MAX);
+    let count: u64 = lagging.map(|it| it.status.lag_records).sum();
+    Ok((count > 0).then(|| format!("sink {name}, which has not exported {count} record(s)")))
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let list = match &arguments.verb {
         None | Some(Verb::List) => connection.get_json("/sinks"),
-        Some(Verb::Add(sink)) => define(connection, &sink.name, ("", "added"), &sink.settings()?),
+        Some(Verb::Add(sink)) => {
+            define(connection, &sink.name, ("", "added"), &with_clear_topics(sink.settings()?)?)
+        }
         Some(Verb::Change(sink)) => define(connection, &sink.name, ("/change", "changed"), &sink.patch()?),
         Some(Verb::DeadLetters { name }) => return dead_letters::list(connection, name),
         Some(Verb::Replay { name }) => return dead_letters::replay(connection, name),
@@ -129,8 +162,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(Verb::Resume { name }) => connection.post_json(&format!("/sinks/{}/resume", in_query(name))),
         Some(Verb::Skip { name }) => connection.post_json(&format!("/sinks/{}/skip", in_query(name))),
         Some(Verb::Remove { name, yes }) => {
-            if name == "history" && !yes {
-                confirm_deletion("this broker's history, including all finished instances")?;
+            if !yes && let Some(loss) = loss_of(connection, name)? {
+                confirm_deletion(&loss)?;
             }
             connection.post_json(&format!("/sinks/{}/remove", in_query(name)))
         }

@@ -390,8 +390,7 @@ fn check_sinks(response: &SinkList) -> Vec<String> {
             ),
             false => format!("sink {name} is failing on partition(s) {partitions}: {reason}"),
         };
-        // The archiver fails until the first backup. The broker reports a problem if that lasts.
-        if is_paused || name == "backup-log" {
+        if is_paused {
             output::note(&format!("warning: {}", output::escaped(&text)));
         } else {
             problems.push(text);

@@ -22,8 +22,8 @@ pub enum Verb {
     List(Connection),
     /// Delete a topic and all its data
     ///
-    /// This deletes the topic's deployments, instances, messages and history on all brokers, including records that sinks
-    /// have not exported yet. It cannot be undone. The name and the tenant can be used for a new topic afterward.
+    /// This deletes the topic's deployments, instances, messages and history on all brokers. It cannot be undone, and is
+    /// refused while a sink lacks records of the topic. The name and the tenant can be used for a new topic afterward.
     Delete(Delete),
 }
 
@@ -117,8 +117,8 @@ impl Delete {
             let [instances, messages] = [deletion.running_instances, deletion.buffered_messages]
                 .map(|count| count.map_or("an unknown number of".to_owned(), |count| count.to_string()));
             format!(
-                "topic {name}, with partitions {}, {instances} running instance(s), {messages} buffered message(s), its \
-                 history, and any records that sinks have not exported",
+                "topic {name}, with partitions {}, {instances} running instance(s), {messages} buffered message(s), and its \
+                 history",
                 partitions_of(&deletion.topic)
             )
         };

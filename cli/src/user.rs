@@ -109,7 +109,7 @@ impl NewPassword {
         let mut text = String::new();
         let read = std::io::stdin().take(STDIN_BYTES_MAX).read_to_string(&mut text);
         read.map_err(CliError::failed("cannot read the password from standard input"))?;
-        let password = text.lines().next().unwrap_or_default();
+        let password = text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default();
         let policy = PasswordPolicy { length_min: self.password_min_length };
         policy.check(password).map_err(CliError::other)?;
         if let Some(warning) = policy.warning(password) {

@@ -62,6 +62,12 @@ fn parse(text: String) -> Result<(String, Vec<u8>), String> {
     if !is_document(&document) {
         return Err("expected a JSON object, such as {\"name\": 1}".to_owned());
     }
+    // The parser follows Zeebe, which stores such a number as infinite and returns it as a text.
+    let is_infinite =
+        |bytes: &[u8; 9]| matches!(*bytes, [0xcb, number @ ..] if f64::from_be_bytes(number).is_infinite());
+    if document.array_windows().any(is_infinite) {
+        return Err("a number is too large; the limit is about 1.8e308".to_owned());
+    }
     Ok((text, document))
 }
 

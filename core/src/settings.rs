@@ -22,35 +22,44 @@ pub struct Declaration {
     pub name: String,
     /// The scope.
     pub scope: Scope,
+    /// Whether an isolated copy ignores it.
+    pub is_off_in_isolation: bool,
     /// The default as text; empty if there is none, or if it is computed.
     pub default: &'static str,
 }
 
 /// Declares a struct of settings. The calling crate must depend on clap and serde.
 ///
-/// An entry `machine grpc_addr: Address = "127.0.0.1:26500"` declares:
+/// An entry `machine kept grpc_addr: Address = "127.0.0.1:26500"` declares:
 ///
 /// - the flag `--grpc-addr`, the variable `TIDEMILL_GRPC_ADDR` and the key `grpc-addr` in the file;
 /// - the help text, which is the doc comment followed by the default;
 /// - the field `grpc_addr`, which is `None` unless the setting was given;
 /// - the method `grpc_addr()`, which returns the value or the default;
-/// - its [`Scope`], `machine` or `cluster`, which `declarations()` returns.
+/// - its [`Scope`], `machine` or `cluster`, which `declarations()` returns;
+/// - whether `isolated()` leaves it `kept`, or turns it `off` because it would reach beyond the data directory.
 ///
 /// A default is written as in the file. If it has to be computed, omit it, and end the first paragraph of the doc comment with
 /// `[default: ...]`. A `bool` can be given without a value, and a `Vec` is separated by commas.
 ///
-/// An entry `machine name as Type` is an ordinary field whose type has an `or` method. With `nested` in place of the scope, the
+/// An entry `machine kept name as Type` is an ordinary field whose type has an `or` method. With `nested` in place of the scope, the
 /// type is another struct of settings, whose entries have their own scopes.
 #[macro_export]
 macro_rules! settings {
-    (@declare nested $name:ident [] $other:ty) => { <$other>::declarations() };
-    (@declare $scope:ident $name:ident [$($default:literal)?] $($other:ty)?) => {
+    (@declare nested kept $name:ident [] $other:ty) => { <$other>::declarations() };
+    (@declare $scope:ident $isolation:ident $name:ident [$($default:literal)?] $($other:ty)?) => {
         [$crate::settings::Declaration {
             name: stringify!($name).replace('_', "-"),
             scope: $crate::settings!(@scope $scope),
+            is_off_in_isolation: $crate::settings!(@is_off $isolation),
             default: concat!($($default)?),
         }]
     };
+    (@is_off kept) => { false };
+    (@is_off off) => { true };
+    (@isolate nested kept $value:expr) => { $value.isolated() };
+    (@isolate $scope:ident kept $value:expr) => { $value };
+    (@isolate $scope:ident off $value:expr) => { None };
     (@scope machine) => { $crate::settings::Scope::Machine };
     (@scope cluster) => { $crate::settings::Scope::Cluster };
     (
@@ -58,7 +67,7 @@ macro_rules! settings {
         pub struct $settings:ident {
             $(
                 $(#[$field_attribute:meta])*
-                $scope:ident $name:ident $(: $value:ty $(= $default:literal)?)? $(as $other:ty)?,
+                $scope:ident $isolation:ident $name:ident $(: $value:ty $(= $default:literal)?)? $(as $other:ty)?,
             )*
         }
     ) => {
@@ -77,8 +86,14 @@ macro_rules! settings {
             /// All settings, including nested ones.
             pub fn declarations() -> Vec<$crate::settings::Declaration> {
                 let mut all = Vec::new();
-                $(all.extend($crate::settings!(@declare $scope $name [$($($default)?)?] $($other)?));)*
+                $(all.extend($crate::settings!(@declare $scope $isolation $name [$($($default)?)?] $($other)?));)*
                 all
+            }
+
+            /// The settings of an isolated copy, which may have been started with those of its original.
+            #[must_use]
+            pub fn isolated(self) -> Self {
+                Self { $($name: $crate::settings!(@isolate $scope $isolation self.$name),)* }
             }
 
             /// Takes the settings that were not given from `fallback`.

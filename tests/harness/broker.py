@@ -64,6 +64,8 @@ class Broker(Api):
         self.subcommand, self.prefix, self.starts_on_entry = subcommand, prefix, start
         # A new broker waits until the directory of its backup store exists.
         self.creates_store = True
+        # Most tests count the backups that they make themselves, so the automatic ones run only with their flags.
+        self.has_automatic_backups = False
         self.environment, self.popen = dict(environment or {}), dict(popen or {})
         # A `Cluster` sets these. `membership` maps the cluster flags to their values.
         self.node = 0
@@ -125,6 +127,8 @@ class Broker(Api):
             if self.creates_store and flag == "--backup-store" and value.startswith(("file://", "/")) and not (self.data_dir / "tidemill.toml").exists():
                 with contextlib.suppress(OSError):
                     Path(value.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
+        if "--backup-store" in flags and not self.has_automatic_backups and self.binary == TIDEMILL:
+            environment = {"TIDEMILL_BACKUP_LOG": "false", "TIDEMILL_BACKUP_INTERVAL_SECONDS": "0"} | environment
         if not self.http.startswith(("127.", "localhost", "[::1]")):
             # The network is the test's own.
             choices = {"TIDEMILL_AUTH": "none", "TIDEMILL_TLS": "--tls-cert" in flags, "TIDEMILL_PEER_TLS": "--peer-tls-cert" in flags}

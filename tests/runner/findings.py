@@ -18,16 +18,17 @@ from pathlib import Path
 # The operating system's text, which every message about a port contains.
 PORT_TAKEN = os.strerror(errno.EADDRINUSE)
 REPETITIONS_MAX = 3
-# What the shell does before `tidemill start`, and the cases that need it.
+# What the shell does before a command, and the cases that need it.
 PREPARATIONS = {
-    'for word; do case $word in file://*) mkdir -p "${word#file://}";; esac; done': (
+    '[ "$1" != start ] || for word; do case $word in file://*) mkdir -p "${word#file://}";; esac; done': (
         "backup_without_hard_links", "broker_restored_again_loses_acknowledged", "idempotency_key_changes_with_restore",
         "no_log_backup_after_restore", "restored_cluster_takes_no_broker", "verify_passes_unrestorable_backup",
     ),
-    "export TIDEMILL_AUTH=none": ("proxy_plain_http",),
-    "export TIDEMILL_SECRETS_ENV_PREFIX=SECRET_": (
+    '[ "$1" != start ] || export TIDEMILL_AUTH=none': ("proxy_plain_http",),
+    '[ "$1" != start ] || export TIDEMILL_SECRETS_ENV_PREFIX=SECRET_': (
         "account_id_fails_sent_message", "masking_corrupts_download", "masking_corrupts_webhook_data",
     ),
+    "export TIDEMILL_REPLACE_ORIGINAL=true": ("idempotency_key_changes_with_restore",),
 }
 
 
@@ -44,15 +45,15 @@ def run_prepared(runner: str, binary: str, cases: list[Path]) -> list[str]:
     """The line of each case, after its preparation."""
     lines: dict[Path, str] = {}
     program = shlex.quote(str(Path(binary).resolve()))
-    for preparation, names in PREPARATIONS.items():
-        if group := [case for case in cases if case.stem in names]:
-            with tempfile.TemporaryDirectory() as directory:
-                script = Path(directory, "tidemill")
-                script.write_text(f'#!/bin/sh\nif [ "$1" = start ]; then {preparation}; fi\nexec {program} "$@"\n')
-                script.chmod(0o755)
-                lines.update(zip(group, run(runner, str(script), group), strict=True))
-    if others := [case for case in cases if case not in lines]:
-        lines.update(zip(others, run(runner, binary, others), strict=True))
+    groups: dict[str, list[Path]] = {}
+    for case in cases:
+        groups.setdefault("\n".join(text for text, names in PREPARATIONS.items() if case.stem in names), []).append(case)
+    for preparation, group in groups.items():
+        with tempfile.TemporaryDirectory() as directory:
+            script = Path(directory, "tidemill")
+            script.write_text(f'#!/bin/sh\n{preparation}\nexec {program} "$@"\n')
+            script.chmod(0o755)
+            lines.update(zip(group, run(runner, str(script) if preparation else binary, group), strict=True))
     return [lines[case] for case in cases]
 
 

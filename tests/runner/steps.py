@@ -340,6 +340,7 @@ def compatibility() -> Iterator[Step]:
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
     yield replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), is_exclusive=True)
     yield replace(shared("findings/exposure", "findings/run.py", timed.parent / "exposure"), needs=["root", "ip"])
+    yield shared("findings/losses", "findings/run.py", timed.parent / "losses")
     yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield shared("findings/moving", "findings/run.py", timed.parent / "moving")

@@ -11,6 +11,9 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
+use rustls::client::verify_server_name;
+use rustls::pki_types::ServerName;
+use rustls::server::ParsedCertificate;
 use serde_json::json;
 use tidemill_cluster::BROKER_COUNT_MAX;
 use tidemill_core::address::Address;
@@ -99,10 +102,11 @@ pub fn create(
         let name = format!("broker-{broker}");
         let (certificate_path, key_path) =
             (directory.join(format!("{name}.pem")), directory.join(format!("{name}.key")));
+        let of_clients = hosts.brokers.get(broker as usize).into_iter().chain(&hosts.names).cloned();
         if certificate_path.exists() {
+            of_clients.into_iter().try_for_each(|host| check_name(&certificate_path, &host))?;
             continue;
         }
-        let of_clients = hosts.brokers.get(broker as usize).into_iter().chain(&hosts.names).cloned();
         let mut parameters =
             parameters(&name, of_clients.chain([format!("{name}.peers.tidemill")]).collect(), days)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -114,6 +118,21 @@ pub fn create(
         write_new(&certificate_path, &certificate.pem(), PUBLIC, &mut created)?;
     }
     Ok(created)
+}
+
+/// Fails unless an existing certificate is valid for a host.
+fn check_name(path: &Path, host: &str) -> Result<(), CliError> {
+    let chain = read_certificates(path).map_err(CliError::other)?;
+    let certificate = chain.first().and_then(|it| ParsedCertificate::try_from(it).ok());
+    let is_valid = certificate
+        .zip(ServerName::try_from(host).ok())
+        .is_some_and(|(it, name)| verify_server_name(&it, &name).is_ok());
+    is_valid.then_some(()).ok_or_else(|| {
+        CliError::Other(format!(
+            "{} exists, but is not valid for {host}; delete it to create it again",
+            path.display()
+        ))
+    })
 }
 
 /// Loads the CA of the directory, or creates one.

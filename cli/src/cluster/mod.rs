@@ -112,6 +112,10 @@ pub enum Verb {
     /// From then on, the broker on this directory runs alone. Whatever its configuration says, it contacts no other brokers,
     /// runs no sinks or connectors, and uses no store for backups, documents or secrets. This cannot be undone.
     Isolate(isolate::Arguments),
+    /// Let a restored cluster run its connectors and sinks
+    ///
+    /// Run this command only if the original cluster has stopped for good. Otherwise, both would make the same calls.
+    ReplaceOriginal(Connection),
     /// Set back partitions whose logs are ahead of the clock
     ///
     /// After a leader's clock was ahead, the time of its partition stands still, and timers do not fire. Check the clocks of
@@ -138,6 +142,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         Verb::Force(arguments) => force::run(arguments),
         Verb::Bootstrap(arguments) => bootstrap::run(arguments),
         Verb::Isolate(arguments) => isolate::run(arguments),
+        Verb::ReplaceOriginal(connection) => repairs::replace_original(connection),
         Verb::ResetClock(connection) => repairs::reset_clock(connection),
         Verb::AcknowledgeLoss(connection) => repairs::acknowledge_loss(connection),
     }

@@ -1,6 +1,7 @@
-//! `tidemill cluster reset-clock` and `acknowledge-loss`, which end the problems that only an operator can judge.
+//! `tidemill cluster reset-clock`, `acknowledge-loss` and `replace-original`, which end the problems that only an operator can judge.
 
 use serde_json::json;
+use tidemill_api::Message;
 use tidemill_api::cluster::AcknowledgedLosses;
 
 use crate::connection::Connection;
@@ -21,5 +22,11 @@ pub(super) fn acknowledge_loss(connection: &Connection) -> Result<(), CliError> 
         output::line("No loss is recorded.");
     }
     losses.iter().for_each(|loss| output::line(&format!("acknowledged: {loss}")));
+    Ok(())
+}
+
+pub(super) fn replace_original(connection: &Connection) -> Result<(), CliError> {
+    let Message { message } = connection.post_json("/cluster/replace-original")?;
+    output::text_or_json(&message, json!({"replacesOriginal": true}));
     Ok(())
 }

@@ -87,11 +87,13 @@ fn settings_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
     let declarations = Settings::declarations();
     let with_scope = |argument: &Arg| {
         let declaration = declarations.iter().find(|it| argument.get_long() == Some(&it.name));
-        let scope = match declaration.expect("each flag is declared").scope {
+        let declaration = declaration.expect("each flag is declared");
+        let scope = match declaration.scope {
             Scope::Machine => "machine",
             Scope::Cluster => "cluster",
         };
-        format!("{} {scope} |", row(argument))
+        let isolation = if declaration.is_off_in_isolation { ", off in an isolated copy" } else { "" };
+        format!("{} {scope}{isolation} |", row(argument))
     };
     let rows: Vec<String> = arguments.filter(|argument| !argument.is_hide_set()).map(with_scope).collect();
     format!("| Option | Default | Description | Scope |\n|---|---|---|---|\n{}", rows.join("\n"))

@@ -66,7 +66,7 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
     if let Some(name) = field.strip_prefix("var.") {
         let test = variable_test(text, operator).ok_or_else(|| {
             format!(
-                "the value in '{condition}' is ambiguous: write a number as in 10000 or 1.2500, or a text in double quotes, \
+                "the value in '{condition}' is ambiguous: write a number as in 10000 or 1.2500, true, false, null, or a text in double quotes, \
                  as in '{field}{sign}{}'",
                 json!(text)
             )
@@ -116,8 +116,20 @@ fn variable_test(text: &str, operator: &str) -> Option<Value> {
         (Ok(Value::Number(_) | Value::Bool(_)), "$neq") => json!({"$notIn": [text, as_text]}),
         (Ok(_), _) => json!({operator: text}),
         (Err(_), _) if is_ambiguous(text, operator) => return None,
+        // Other languages write JSON's values like this. As an unequal text, they would match every instance.
+        (Err(_), "$neq") if is_literal(text) => return None,
+        // A telephone number or a postal code is more likely than a number with a plus sign or a leading zero.
+        (Err(_), _) if is_literal(text) && (text.contains('.') || !text.starts_with(['+', '0'])) => {
+            return None;
+        }
         (Err(_), _) => json!({operator: as_text}),
     })
+}
+
+/// Whether a value is a number, a Boolean or null in another notation than JSON.
+fn is_literal(text: &str) -> bool {
+    let is_number = text.parse::<f64>().is_ok() && text.bytes().any(|byte| byte.is_ascii_digit());
+    is_number || ["true", "false", "null", "none"].iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
 /// Whether a value could be meant as a number that is not written as in JSON.
@@ -260,6 +272,11 @@ mod tests {
                 "{sign}{number}"
             );
             assert!(sent(&format!("var.a{sign}\"{number}\"")).is_ok(), "{sign}{number}");
+        }
+        for condition in
+            ["var.a!=+10", "var.a!=010", "var.a=.5", "var.a=5.", "var.a=True", "var.a!=FALSE", "var.a=None"]
+        {
+            assert!(sent(condition).unwrap_err().contains("ambiguous"), "{condition}");
         }
         for bound in ["10k", "$100", "100 EUR", "+5", ".5", "007", "31.1.2026"] {
             assert!(sent(&format!("var.a>{bound}")).unwrap_err().contains("ambiguous"), "{bound}");

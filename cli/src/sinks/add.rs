@@ -46,7 +46,7 @@ struct Settings {
     /// Where to start [default: oldest]
     #[arg(long, value_parser = ["oldest", "now"])]
     from: Option<String>,
-    /// What happens when the sink falls too far behind [default: skip]
+    /// What happens when the sink falls too far behind [default: backpressure]
     #[arg(long, value_name = "POLICY", value_parser = ["skip", "backpressure"])]
     on_lag: Option<String>,
     /// Maximum amount of log data that each partition retains for the sink

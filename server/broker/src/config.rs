@@ -5,7 +5,6 @@ mod exposure;
 mod file;
 mod global_listeners;
 mod history;
-mod isolation;
 mod log_filter;
 mod may_lose;
 pub mod memory;
@@ -189,7 +188,12 @@ impl Settings {
     /// # Errors
     /// [`ConfigError`] naming the file or the setting.
     pub fn resolve(self) -> Result<Config, ConfigError> {
-        let mut settings = self.with_file()?.isolated_if_marked();
+        let mut settings = self.with_file()?;
+        let is_isolated =
+            tidemill_directory::stored_identity(&settings.data_dir()).is_some_and(|it| it.isolated);
+        if is_isolated {
+            settings = settings.isolated();
+        }
         let security = SecurityConfig::resolve(&mut settings)?;
         settings.check_ranges()?;
         history::check(&settings)?;
@@ -227,7 +231,7 @@ impl Settings {
             security,
             memory_bytes,
             host,
-            secrets: settings.secrets.open()?,
+            secrets: if is_isolated { Secrets::default() } else { settings.secrets.open()? },
             checks_webhooks: settings.check_webhooks.unwrap_or(connectors.has(ConnectorKind::Webhook)),
             connectors,
             backup: settings.backup_store.clone().map(with_key),
@@ -276,11 +280,16 @@ impl Settings {
         };
         self.shared
             .backup_interval_seconds
+            .filter(|seconds| *seconds > 0)
             .map_or(Ok(()), |it| without_store("backup-interval-seconds", &it, "unset"))?;
         self.shared
             .backup_retention_seconds
             .map_or(Ok(()), |it| without_store("backup-retention-seconds", &it, "unset"))?;
-        if self.shared.backup_log() { without_store("backup-log", &true, "false") } else { Ok(()) }
+        if self.shared.backup_log == Some(true) {
+            without_store("backup-log", &true, "false")
+        } else {
+            Ok(())
+        }
     }
 
     /// The second address of the HTTP endpoints, unless it would be the same as the first.

@@ -59,7 +59,7 @@ pub use host_names::HostNames;
 pub use hub_metrics::HubMetrics;
 pub use layout::{Layout, Tolerance};
 pub use leaders::Leaders;
-pub use lineage::{LINEAGE_ENTRY, Lineage};
+pub use lineage::{COPY_NOTICE, LINEAGE_ENTRY, Lineage};
 pub use losses::{LOSS_ENTRIES, loss_entry};
 pub use map::PartitionMap;
 pub use tidemill_net::frame::VERSION as PEER_PROTOCOL_VERSION;

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 /// The metadata entry with the lineage of a cluster that was restored, promoted or upgraded.
 pub const LINEAGE_ENTRY: &str = "lineage";
+/// What a copy does not do, and how to end that.
+pub const COPY_NOTICE: &str = "this cluster was restored from a backup, so its connectors and sinks are paused; if the original \
+                               has stopped for good, run `tidemill cluster replace-original`";
 /// A cluster forgets older ancestors.
 const ANCESTOR_COUNT_MAX: usize = 64;
 
@@ -28,6 +31,9 @@ pub struct Lineage {
     /// The backup store that it followed until its promotion.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby_of: Option<String>,
+    /// Whether an operator has said that it replaces its parent. Releases up to 0.5 did not ask.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaces_parent: Option<bool>,
 }
 
 impl Lineage {
@@ -42,7 +48,45 @@ impl Lineage {
         ancestors.dedup();
         let has_unknown_ancestors = self.has_unknown_ancestors || ancestors.len() > ANCESTOR_COUNT_MAX;
         ancestors.truncate(ANCESTOR_COUNT_MAX);
-        Self { id, log_id: id, ancestors, has_unknown_ancestors, backup: Some(backup), standby_of }
+        Self {
+            id,
+            log_id: id,
+            ancestors,
+            has_unknown_ancestors,
+            backup: Some(backup),
+            standby_of,
+            replaces_parent: None,
+        }
+    }
+
+    /// Whether its parent may still be in use, so that it must not act on other systems.
+    pub fn is_copy(&self) -> bool {
+        self.replaces_parent == Some(false)
+    }
+
+    /// Whether it takes over the sinks of its parent.
+    pub fn is_successor(&self) -> bool {
+        self.replaces_parent.unwrap_or(self.standby_of.is_some())
+    }
+
+    /// Checks that it may write to a target, and describes the refusal otherwise. `owner` is the JSON of the lineage that
+    /// has claimed the target.
+    ///
+    /// # Errors
+    /// The owner is an unrelated cluster, or unreadable.
+    pub fn check_owner(&self, owner: &str) -> Result<(), String> {
+        match serde_json::from_str(owner).map(|owner| self.foreign_owner(&[owner])) {
+            Ok(None) => Ok(()),
+            Ok(Some(owner)) => {
+                Err(format!("belongs to cluster {owner:016x}, but this is cluster {:016x}", self.id))
+            }
+            Err(_) => Err("has an unreadable record of its owner".to_owned()),
+        }
+    }
+
+    /// Its stored form.
+    pub fn json(&self) -> String {
+        serde_json::to_string(self).expect("plain data")
     }
 
     fn family(&self) -> impl Iterator<Item = u64> {

@@ -42,6 +42,8 @@ pub enum Problem {
     LeftoverHistory,
     /// The history has lost instances that neither the log nor a replica can restore.
     HistoryLoss,
+    /// The history's size limit deletes instances, or will soon.
+    HistorySize,
     /// The engine's clock is pinned or shifted, although the broker does not allow that.
     ControlledClock,
     /// The users file is invalid, or conflicts with the users of the cluster.
@@ -50,7 +52,7 @@ pub enum Problem {
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
@@ -68,6 +70,7 @@ impl Problem {
         Self::DataLoss,
         Self::LeftoverHistory,
         Self::HistoryLoss,
+        Self::HistorySize,
         Self::ControlledClock,
         Self::UsersFile,
     ];
@@ -92,6 +95,7 @@ impl Problem {
             Self::DataLoss => "data-loss",
             Self::LeftoverHistory => "leftover-history",
             Self::HistoryLoss => "history-loss",
+            Self::HistorySize => "history-size",
             Self::ControlledClock => "controlled-clock",
             Self::UsersFile => "users-file",
         }

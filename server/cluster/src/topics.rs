@@ -197,6 +197,7 @@ pub struct TopicDirectory {
     has_had_tenant: AtomicBool,
     is_complete: AtomicBool,
     may_have_host_limits: AtomicBool,
+    is_copy: AtomicBool,
 }
 
 impl TopicDirectory {
@@ -219,6 +220,7 @@ impl TopicDirectory {
             has_had_tenant: AtomicBool::new(false),
             is_complete: AtomicBool::new(true),
             may_have_host_limits: AtomicBool::new(true),
+            is_copy: AtomicBool::new(false),
         }
     }
 
@@ -273,6 +275,15 @@ impl TopicDirectory {
     /// Sets what is known of such limits.
     pub fn set_host_limits(&self, has_some: Option<bool>) {
         self.may_have_host_limits.store(has_some != Some(false), Ordering::Release);
+    }
+
+    /// Whether the cluster is an isolated copy, or a restored one that has not replaced its original.
+    pub fn is_copy(&self) -> bool {
+        self.is_copy.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_copy(&self, is_copy: bool) {
+        self.is_copy.store(is_copy, Ordering::Release);
     }
 
     /// Sets [`TopicDirectory::is_complete`].

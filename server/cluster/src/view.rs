@@ -124,6 +124,7 @@ impl ClusterView {
         let capacity = Capacity { catalog: Arc::clone(&catalog), broker: map.broker_id(), default };
         let topic_directory =
             topic_directory.with_settings(Arc::clone(catalog.settings())).with_capacity(capacity);
+        topic_directory.set_copy(map.is_isolated());
         Self {
             gateway_address,
             zone: None,
@@ -213,7 +214,13 @@ impl ClusterView {
     /// Sets the identity that the data directory has recorded.
     pub fn set_lineage(&self, lineage: Lineage) {
         assert_eq!(lineage.log_id, self.cluster_id(), "a member never changes its cluster");
+        self.topic_directory.set_copy(lineage.is_copy() || self.map().is_isolated());
         *locked(&self.lineage) = Some(lineage);
+    }
+
+    /// See [`TopicDirectory::is_copy`].
+    pub fn is_copy(&self) -> bool {
+        self.topic_directory.is_copy()
     }
 
     /// The settings that must be the same on all brokers.

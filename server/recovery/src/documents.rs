@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tidemill_backup::{BackupError, Location, PartitionManifest, Progress, RestorePoint, Store};
+use tidemill_backup::{
+    BackupError, DocumentChange, DocumentSource, Location, PartitionManifest, Progress, RestorePoint, Store,
+};
 use tidemill_cluster::Lineage;
 use tidemill_core::ErrorContext;
 use tidemill_documents::{DocumentError, DocumentStore, Documents, Import};
@@ -40,6 +42,39 @@ pub(crate) fn back_up(
     Ok(())
 }
 
+/// The documents, as the log archive reads them.
+pub struct ArchivedDocuments(pub Arc<Documents>);
+
+impl ArchivedDocuments {
+    fn with<T>(
+        &self,
+        work: impl FnOnce(&DocumentStore, u64) -> Result<T, DocumentError>,
+    ) -> Result<T, BackupError> {
+        self.0
+            .changed_store()
+            .and_then(|(store, cluster_id)| work(store, cluster_id))
+            .map_err(BackupError::local)
+    }
+}
+
+impl DocumentSource for ArchivedDocuments {
+    fn changes(&self) -> Result<Vec<DocumentChange>, BackupError> {
+        self.with(DocumentStore::changes)
+    }
+
+    fn written_since(&self, since_ms: i64) -> Result<Vec<DocumentChange>, BackupError> {
+        self.with(|store, _| store.written_since(since_ms))
+    }
+
+    fn record(&self, key: &str) -> Result<Vec<u8>, BackupError> {
+        self.with(|store, _| store.record_of(key))
+    }
+
+    fn forget(&self, changes: &[DocumentChange]) -> Result<(), BackupError> {
+        self.with(|store, cluster_id| store.forget(cluster_id, changes))
+    }
+}
+
 /// Writes the documents of a backup to `target`, and returns their number.
 pub(crate) fn restore(
     (store, restore_point): (&Store, &RestorePoint),
@@ -47,6 +82,9 @@ pub(crate) fn restore(
     progress: &Progress,
 ) -> Result<u64, BackupError> {
     let mut import = Import::new(DocumentStore::open(target).map_err(BackupError::local)?);
+    restore_point.read_changed_documents(store, &mut |key, record| {
+        import.push_change(key, record).map_err(BackupError::local)
+    })?;
     let mut push = |bytes: &[u8]| import.push(bytes).map_err(BackupError::local);
     restore_point.read_documents(store, &mut push, progress)?;
     import.finish().map_err(BackupError::local)

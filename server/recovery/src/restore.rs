@@ -22,7 +22,7 @@ use tidemill_backup::{
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
-    ClusterRow, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
+    ClusterRow, Lineage, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
 };
 use tidemill_core::ErrorContext;
 use tidemill_core::ids::{BrokerId, PartitionId};
@@ -65,6 +65,8 @@ pub struct Restore {
     pub document_store: Option<Location>,
     /// Whether all partitions are restored to this broker, as an isolated copy.
     pub is_isolated: bool,
+    /// Whether the original has stopped for good. Otherwise, the new cluster pauses its connectors and sinks.
+    pub replaces_original: bool,
 }
 
 /// The result of a restore.
@@ -301,6 +303,7 @@ impl Restore {
             let _ = record_restore(store, &restore_point, identity.cluster_id);
         }
         let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
+        let lineage = Lineage { replaces_parent: Some(self.replaces_original), ..lineage };
         let overrides = metadata.overrides.clone();
         // The catalog of a later term would replace the placement of an isolated copy, which is not in the log.
         let catalog_term = if self.is_isolated { BootstrapRecord::ISOLATED_TERM } else { 0 };
@@ -324,6 +327,9 @@ impl Restore {
         let restores_documents = has_documents && with_data.contains(&PartitionId::FIRST);
         let documents =
             restores_documents.then(|| self.write_documents(store, &restore_point, progress)).transpose()?;
+        if let Some(location) = &self.document_store {
+            tidemill_documents::record_location(path, location).map_err(BackupError::local)?;
+        }
         store_mode(path, tidemill_cluster::HistoryChoice::Full).context(path.display())?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).context(marker.display())?;
@@ -412,6 +418,7 @@ pub fn verify_backup(
         cluster_name: None,
         document_store: None,
         is_isolated: false,
+        replaces_original: false,
     };
     let plan = |restore_point: &mut RestorePoint| {
         apply_catalog_changes(&store, restore_point, progress)?;

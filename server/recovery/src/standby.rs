@@ -180,6 +180,7 @@ impl Standby {
         Restore {
             once: None,
             is_isolated: false,
+            replaces_original: true,
             store: self.settings.source.clone(),
             wanted: point.wanted(),
             copy,

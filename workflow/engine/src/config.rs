@@ -34,6 +34,9 @@ pub struct EngineConfig {
     /// Whether the cluster was restored or forcibly recovered. A new partition then does not start with the first key and
     /// position, because the lost part of the catalog may have had a partition with its number.
     pub is_restored: bool,
+    /// When the process started on an existing data directory, epoch ms. That may be an old copy, so new keys pass all that were
+    /// generated before this time.
+    pub restarted_ms: Option<i64>,
     /// Whether a due timer that follows another one is delayed even if it is not a cycle. The delay limits the rate of a loop
     /// through a timer, so only an owner that limits the number of records itself may turn it off.
     pub delays_single_timers: bool,
@@ -103,6 +106,7 @@ impl EngineConfig {
             inline_model_bytes_max: limits::INLINE_MODEL_BYTES,
             zone: Zone::UTC,
             is_restored: false,
+            restarted_ms: None,
             delays_single_timers: true,
             nonce: 0,
             has_unique_business_ids: false,

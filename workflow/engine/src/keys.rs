@@ -2,7 +2,8 @@
 //!
 //! After a restore or a forced recovery, clients may know keys that the log no longer contains. The log cannot show how
 //! many: the same backup may have been restored before, and that cluster has skipped keys too. So the counter moves to
-//! a value that follows from the wall clock, and that grows faster than any partition generates keys.
+//! a value that follows from the wall clock, and that grows faster than any partition generates keys. Nothing shows that
+//! a data directory was replaced with an old copy, so the counter also moves after each restart.
 
 use tidemill_base::ids::PartitionId;
 use tidemill_record::compose_key;
@@ -15,6 +16,12 @@ const KEYS_PER_MS: i64 = 1024;
 const CLOCK_COUNTER_MAX: i64 = (1 << 51) - (1 << 48);
 /// Keys that are skipped when the clock is unusable: more than a partition generates in an hour.
 const FALLBACK_GAP: i64 = 1 << 32;
+
+/// The clock-based counter; `None` if the clock is far ahead.
+fn counter_at(time_ms: i64) -> Option<i64> {
+    Some(time_ms.saturating_sub(CLOCK_EPOCH_MS).saturating_mul(KEYS_PER_MS))
+        .filter(|it| *it <= CLOCK_COUNTER_MAX)
+}
 
 /// Generates the keys of a partition.
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +55,12 @@ impl KeyGenerator {
     /// Skips all keys that lost entries of this partition may have contained.
     #[cold]
     pub fn skip_lost(&mut self) {
-        let of_clock = self.now_ms.saturating_sub(CLOCK_EPOCH_MS).saturating_mul(KEYS_PER_MS);
-        let is_usable = self.last < of_clock && of_clock <= CLOCK_COUNTER_MAX;
-        self.floor = if is_usable { of_clock } else { self.last + FALLBACK_GAP };
+        self.floor = counter_at(self.now_ms).filter(|it| self.last < *it).unwrap_or(self.last + FALLBACK_GAP);
+    }
+
+    /// Skips all keys that any copy of this partition may have generated before a time, epoch ms.
+    pub fn skip_until(&mut self, time_ms: i64) {
+        self.floor = counter_at(time_ms).unwrap_or(0);
     }
 
     /// The wall clock of the machine, epoch ms.
@@ -92,6 +102,19 @@ mod tests {
         for last in [500, first + 500] {
             assert!(counter_after_recovery(last, NOW_MS + 60_000) > one_minute_later, "from {last}");
         }
+    }
+
+    #[test]
+    fn two_starts_from_one_state_generate_different_keys_and_never_go_back() {
+        let first_counter = |last, start_ms| {
+            let mut keys = KeyGenerator::new(PartitionId::FIRST, last, 0);
+            keys.skip_until(start_ms);
+            keys.next_key();
+            keys.last()
+        };
+        let first = first_counter(500, NOW_MS);
+        assert!(first_counter(500, NOW_MS + 1_000) > first + 1_000_000);
+        assert_eq!([0, NOW_MS, i64::MAX].map(|start_ms| first_counter(first, start_ms)), [first + 1; 3]);
     }
 
     #[test]

@@ -33,7 +33,8 @@ pub fn declare(routes: &mut Routes, coordinator: &Arc<Coordinator>) {
 fn refusal(refused: Refused) -> HttpResponse {
     match refused {
         Refused::NoStore(text) => HttpResponse::message(400, text).because(Reason::FeatureDisabled),
-        Refused::Conflict(text) | Refused::Busy(text) => HttpResponse::message(409, text),
+        Refused::Conflict(text) => HttpResponse::message(409, text),
+        Refused::Busy(text) => HttpResponse::message(409, text).because(Reason::Unavailable),
         Refused::Failed(text) => HttpResponse::message(502, text).because(Reason::Unavailable),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_api::health::{Health, HealthProblem, LoadingPartition};
 use tidemill_cluster::topology::TopologySource;
-use tidemill_cluster::{Access, ClusterView, Problem, ViewTopology};
+use tidemill_cluster::{Access, COPY_NOTICE, ClusterView, Problem, ViewTopology};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_recovery::coordinator::Coordinator;
@@ -108,7 +108,11 @@ pub fn health(
         let has_problem = problems.keys().any(|kind| {
             !matches!(
                 kind,
-                Problem::Backups | Problem::LogArchive | Problem::Certificates | Problem::HistoryLoss
+                Problem::Backups
+                    | Problem::LogArchive
+                    | Problem::Certificates
+                    | Problem::HistoryLoss
+                    | Problem::HistorySize
             )
         });
         let problems: Vec<_> = problems
@@ -133,6 +137,9 @@ pub fn health(
         let ancestors =
             Vec::from_iter(lineage.iter().flat_map(|it| &it.ancestors).map(|id| format!("{id:016x}")));
         let named = |(name, bytes): (&str, i64)| (name.to_owned(), bytes);
+        let is_paused = topology.0.is_copy() && !topology.0.map().is_isolated();
+        let warnings =
+            [replication_warning(&topology.0, has_default_replication), is_paused.then_some(COPY_NOTICE)];
         let document = Health {
             status: status.to_owned(),
             ready: health.is_ready,
@@ -141,9 +148,7 @@ pub fn health(
             cluster_id: lineage.map(|it| format!("{:016x}", it.id)),
             cluster_ancestors: ancestors,
             problems,
-            warnings: Vec::from_iter(
-                replication_warning(&topology.0, has_default_replication).map(str::to_owned),
-            ),
+            warnings: warnings.into_iter().flatten().map(str::to_owned).collect(),
             partitions_loading: loading,
             partitions_without_leader: leaderless,
             partitions_without_disk_space: lacking,

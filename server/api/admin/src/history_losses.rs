@@ -1,4 +1,5 @@
-//! Reports the instances that a history has lost, until an operator acknowledges that or the history is repaired.
+//! Reports the instances that a history has lost, until an operator acknowledges that or the history is repaired. It also
+//! warns before the size limit deletes any.
 //!
 //! The last loss of each partition is a metadata entry, so that all brokers report it. Its content is `TIME BROKER TEXT`.
 //! An acknowledgement leaves only the time, which covers every loss that was found up to then.
@@ -8,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_backup::time_text;
-use tidemill_cluster::{ClusterView, Metadata, MetadataError, MetadataWriter, Problem};
+use tidemill_cluster::{ClusterView, HistoryChoice, Metadata, MetadataError, MetadataWriter, Problem};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::task::{Next, Task};
@@ -20,6 +21,10 @@ use tidemill_sinks::Sinks;
 
 const ENTRIES: &str = "history-losses/";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The size of the history is checked once in this many polls.
+const SIZE_POLL_COUNT: u32 = 8;
+/// The part of its size limit at which a history is a problem.
+const FULL_PERCENT: u64 = 80;
 /// How long all other replicas must have been reachable without repairing a loss.
 const REPAIR_NS: u64 = 5_000_000_000;
 /// The number of losses that the problem describes.
@@ -69,8 +74,12 @@ impl HistoryLosses {
     ) -> std::io::Result<Arc<Self>> {
         let (since_ns, unsaved) = Default::default();
         let losses = Arc::new(Self { view, writer, history, sinks, clock, since_ns, unsaved });
-        Task::start_for("history-losses", &losses, |losses| {
+        let mut turns = (0..SIZE_POLL_COUNT).cycle();
+        Task::start_for("history-losses", &losses, move |losses| {
             losses.poll();
+            if turns.next() == Some(0) {
+                losses.check_size();
+            }
             Next::After(POLL_INTERVAL)
         })?;
         Ok(losses)
@@ -100,6 +109,24 @@ impl HistoryLosses {
                 break;
             }
         }
+    }
+
+    fn check_size(&self) {
+        let settings = self.view.settings().current();
+        let is_watched = settings.history == HistoryChoice::Full && !settings.history_rolling;
+        // The history reports the errors of its disk itself.
+        let Ok(percent) =
+            self.history.as_ref().filter(|_| is_watched).map_or(Ok(0), History::fullest_percent)
+        else {
+            return;
+        };
+        let message = (percent >= FULL_PERCENT).then(|| {
+            format!(
+                "the history has reached {FULL_PERCENT}% of its size limit, at which it deletes the oldest instances; raise \
+                 --history-bytes, set history-days, or accept that with `tidemill config set history-rolling true`"
+            )
+        });
+        self.view.problems().set(Problem::HistorySize, message);
     }
 
     fn replace(&self, name: &str, old: Option<&str>, new: &str) -> Result<(), MetadataError> {

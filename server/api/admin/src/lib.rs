@@ -19,6 +19,7 @@ mod settings;
 pub mod sinks;
 pub mod stages;
 pub mod standby;
+pub mod succession;
 mod tail;
 #[cfg(test)]
 mod tests;

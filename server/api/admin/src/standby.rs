@@ -72,6 +72,7 @@ pub fn endpoints(
         history: None,
         audit: None,
         documents: Err(DocumentError::NoStore(UNAVAILABLE.to_owned())),
+        check_exported: Arc::new(|_, _| Err(UNAVAILABLE.to_owned())),
     };
     (source, backends, routes(standby))
 }

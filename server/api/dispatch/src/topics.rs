@@ -32,6 +32,11 @@ pub fn has_job_policies() -> bool {
     thread_local::with(|requests| requests.settings().has_job_policies())
 }
 
+/// See [`tidemill_cluster::TopicDirectory::is_copy`].
+pub fn is_copy() -> bool {
+    thread_local::with(|requests| requests.is_copy())
+}
+
 /// The topics of the caller's tenants.
 pub fn visible(principal: &Principal) -> Vec<Topic> {
     all().into_iter().filter(|topic| principal.may_act_for(&topic.tenant)).collect()

@@ -28,6 +28,9 @@ pub fn helper_thread_count(search_threads: usize) -> usize {
 /// Appends text to a buffer.
 pub type TextSource<T> = Arc<dyn Fn(&mut String) -> T + Send + Sync>;
 
+/// See [`Backends::check_exported`].
+pub type ExportCheck = Arc<dyn Fn(&tidemill_cluster::Topic, bool) -> Result<(), String> + Send + Sync>;
+
 /// The broker's health, for probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HealthStatus {
@@ -51,6 +54,8 @@ pub struct Backends {
     pub audit: Option<Arc<dyn Searcher>>,
     /// The document store, or the reason why there is none.
     pub documents: Result<Arc<Documents>, DocumentError>,
+    /// Describes the records that sinks would lose with a topic. It blocks. The flag accepts the loss where a sink may skip.
+    pub check_exported: ExportCheck,
 }
 
 /// The configuration of the HTTP API.

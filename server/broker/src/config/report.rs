@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use tidemill_cluster::{INHERITS_KEY, Setting};
+use tidemill_cluster::{DAYS_MAX, INHERITS_KEY, Setting};
 use tidemill_core::settings::{Declaration, Scope};
 
 use super::{Config, HistoryChoice, Settings};
@@ -38,7 +38,7 @@ fn without_credentials(text: &str) -> String {
 impl Config {
     /// The values that this broker registers for its settings with the scope `cluster`. `mode` is that of the data directory.
     pub(crate) fn shared(&self, mode: HistoryChoice) -> BTreeMap<String, String> {
-        let given = given(&self.settings);
+        let (given, has_store) = (given(&self.settings), self.backup.is_some());
         let value = |Declaration { name, default, .. }| {
             let text = given.get(&name).map(String::as_str);
             let value = match name.as_str() {
@@ -47,7 +47,10 @@ impl Config {
                 "default-tenant-fallback" => text?.to_owned(),
                 // A shared directory may be mounted at different paths.
                 "backup-store" | "document-store" => text.map_or("not set", |_| "set").to_owned(),
-                "backup-interval-seconds" | "backup-retention-seconds" => text.unwrap_or("0").to_owned(),
+                "backup-log" => text.unwrap_or(if has_store { "true" } else { "false" }).to_owned(),
+                "backup-interval-seconds" => text.unwrap_or(if has_store { "3600" } else { "0" }).to_owned(),
+                "backup-retention-seconds" => text.unwrap_or("0").to_owned(),
+                "history-days" => text.map_or_else(|| DAYS_MAX.to_string(), str::to_owned),
                 "global-task-listeners" => {
                     format!("checksum {:016x}", twox_hash::XxHash3_64::oneshot(&self.global_listeners))
                 }

@@ -1,6 +1,5 @@
 //! Opens a broker's document store.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use tidemill_backup::Location;
@@ -9,8 +8,8 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
-use tidemill_documents::{DocumentError, Documents, Settings};
-use tidemill_recovery::documents::{LOCAL_STORE, MaybeDocuments, default_location};
+use tidemill_documents::{DocumentError, Documents, Settings, check_relocation};
+use tidemill_recovery::documents::{MaybeDocuments, default_location};
 use tidemill_shard::disk_space::disk_bytes;
 
 use crate::config::Config;
@@ -21,12 +20,7 @@ const DISK_DIVISOR: u64 = 10;
 const BUCKET_BYTES_DEFAULT: u64 = 100 << 30;
 const DAY_MS: i64 = 86_400_000;
 
-fn has_local_documents(data_dir: &Path) -> bool {
-    let entries = |path: &Path| std::fs::read_dir(path).into_iter().flatten().flatten();
-    entries(&data_dir.join(LOCAL_STORE)).any(|entry| entries(&entry.path()).next().is_some())
-}
-
-/// Opens the store. Only a store that was configured explicitly can keep the broker from starting.
+/// Opens the store. Only one that was configured explicitly, or lacks earlier documents, keeps the broker from starting.
 pub(crate) fn start(
     config: &Config,
     directory: &DataDirectory,
@@ -44,27 +38,26 @@ pub(crate) fn start(
         let settings = Settings {
             location,
             is_in_data_directory: options.document_store.is_none(),
+            data_dir: directory.path().to_owned(),
+            has_backups: config.backup.is_some(),
             document_bytes: options.document_bytes().0,
             quota_bytes: options.document_store_bytes.map_or(default_quota, |size| size.0),
             lifetime_ms: options.document_days.map(|days| i64::from(days) * DAY_MS),
         };
         Documents::start(settings, view.clone(), clock.clone(), registry).map_err(|error| error.to_string())
     };
+    if let Ok(local) = default_location(directory.path())
+        && !identity.isolated
+    {
+        let (external, now_ms) = (options.document_store.as_ref(), clock.wall().ms());
+        let location = external.or(Some(&local).filter(|_| !directory.has_peers()));
+        check_relocation(directory.path(), &local, location, now_ms)
+            .map_err(|it| Fatal::new(ExitCode::Configuration, it))?;
+    }
     match &options.document_store {
         Some(location) => start(location.clone()).map(Ok).map_err(|error| {
             Fatal::new(ExitCode::Configuration, format!("cannot use --document-store {location}: {error}"))
         }),
-        None if identity.cluster_size == 1
-            && directory.has_peers()
-            && has_local_documents(directory.path()) =>
-        {
-            let reason = format!(
-                "{} contains documents that other brokers could not reach; move its contents to a shared directory or an \
-                 S3 bucket, and set --document-store",
-                directory.path().join(LOCAL_STORE).display()
-            );
-            Err(Fatal::new(ExitCode::Configuration, reason))
-        }
         None if directory.has_peers() => {
             let reason = "Documents need a store that all brokers can reach. Start each broker with the same --document-store: \
                           a shared directory or an S3 bucket";

@@ -197,10 +197,11 @@ pub(super) fn open(
     .map_err(|error| no_thread("history-losses", &error))?;
     let others = (history_losses, coordinator.clone());
     tidemill_admin::losses::declare(&mut routes, view.clone(), consumers.metadata.clone(), others);
+    tidemill_admin::succession::declare(&mut routes, view.clone(), consumers.metadata.clone());
     sinks::declare(&mut routes, &consumers.exporters, &consumers.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
-    let LogConsumers { sinks, history, audit, search_client, .. } = consumers;
+    let LogConsumers { sinks, history, audit, search_client, exporters, .. } = consumers;
     let copying = history.clone();
     let history = history.map(|history| BrokerHistory {
         sinks,
@@ -222,6 +223,7 @@ pub(super) fn open(
         ),
         records: Arc::new(records),
         documents: wiring.documents,
+        check_exported: Arc::new(move |topic, is_forced| exporters.check_exported(topic, is_forced)),
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
         audit: audit.map(|it| Arc::new(AuditSearch(it)) as _),
     };

@@ -63,6 +63,13 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
     if !calibration.direct && !IS_PORTABLE && !config.settings.development.is_some_and(|it| it.is_temporary) {
         tracing::warn!("the filesystem does not support O_DIRECT; using buffered writes followed by a flush");
     }
+    let is_volatile = tidemill_core::io::filesystem_of(directory)
+        .is_ok_and(|it| ["tmpfs", "ramfs"].contains(&it.kind.as_str()));
+    if is_volatile && config.settings.development.is_none() {
+        tracing::warn!(
+            "the data directory is in memory, so a restart of the machine loses all data; move it to a disk"
+        );
+    }
     tracing::info!(method = ?calibration.method, depth = calibration.depth, "durable write method");
     let FlushDelay { time_ms, kib } = config.may_lose;
     if time_ms > 0 {

@@ -39,6 +39,8 @@ pub(super) struct Plan {
     pub(super) machine: Arc<Machine>,
     pub(super) view: Arc<ClusterView>,
     pub(super) clock: Clock,
+    /// When the process started, epoch ms.
+    pub(super) started_ms: i64,
     pub(super) registry: Registry,
     /// Each one is started with its first shard.
     pub(super) helpers: Vec<OnceLock<Helper>>,
@@ -128,6 +130,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             compiled_bytes_max: compiled_bytes_max(plan),
             global_listeners: plan.config.global_listeners.clone(),
             is_restored: identity.restored || engine.is_restored,
+            restarted_ms: (!plan.directory.is_new()).then_some(plan.started_ms),
             nonce: super::bootstrap::random(),
             fatal_steps: tidemill_core::fatal_steps::repeated(
                 &plan.path().join(tidemill_directory::FATAL_STEPS),

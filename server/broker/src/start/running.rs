@@ -133,6 +133,7 @@ impl Running {
             machine: machine.clone(),
             view: view.clone(),
             clock: clock.clone(),
+            started_ms: clock.wall().ms(),
             registry: registry.clone(),
             helpers: vec![Default::default(); config.host.helper_threads()],
             disk: DiskSampler::new(directory.path()),
@@ -140,6 +141,7 @@ impl Running {
             job_types: SeriesLimit::default(),
         };
         let (reconciler, replicas) = Reconciler::start(view.clone(), bootstrap);
+        let documents = super::documents::start(config, directory, &view, (&clock, &registry))?;
         let shards = Shards::new(shard_sides, &mut clustering);
         shards.start_needed(&plan, &Vec::from_iter(replicas.iter().map(|it| it.partition)))?;
         let (orders, monitors) = (shards.orders.clone(), start_monitors(&plan)?);
@@ -150,14 +152,13 @@ impl Running {
         let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
         let metadata = MetadataWriter::new(view.clone(), submit.clone(), clock.clone());
         let (consumers, sink_tasks) =
-            LogConsumers::start(config, directory, (peers, metadata), (&clock, &registry))?;
+            LogConsumers::start(config, (directory, &documents), (peers, metadata), (&clock, &registry))?;
         let records = Records::new(Vec::new(), view.clone(), &registry);
         let receivers =
             Receivers { shards: orders.clone(), records: records.clone(), consumers: consumers.clone() };
         let loading = Loading::start(partitions, &receivers, machine, &clock)?;
         loading.wait_for_small()?;
-        let (journals, documents) =
-            (records.clone(), super::documents::start(config, directory, &view, (&clock, &registry))?);
+        let journals = records.clone();
         config.backup.iter().for_each(|store| store.start_probe());
         let topology =
             ConfirmedTopology::start(view.clone(), clustering.rpc.clone(), orders.clone(), clock.clone());

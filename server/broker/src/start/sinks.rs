@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidemill_backup::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
+use tidemill_backup::{ARCHIVE_INTERVAL, ArchiveGaps, DocumentSource, log_archiver};
 use tidemill_cluster::MetadataWriter;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
@@ -18,6 +18,7 @@ use tidemill_history::limits::HISTORY_DISK_DIVISOR;
 use tidemill_history::{History, Mode, PolicySource, ProcessMetrics, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_recovery::coordinator::Archiving;
+use tidemill_recovery::documents::{ArchivedDocuments, MaybeDocuments};
 use tidemill_recovery::{HistoryPeers, serve_copies};
 use tidemill_search::scatter::PeerClient;
 use tidemill_shard::BackfillingSink;
@@ -67,7 +68,7 @@ impl LogConsumers {
     /// A thread cannot be started, or the stored settings cannot be read.
     pub(super) fn start(
         config: &Config,
-        directory: &DataDirectory,
+        (directory, documents): (&DataDirectory, &MaybeDocuments),
         (peers, metadata): (HistoryPeers, MetadataWriter),
         (clock, registry): (&Clock, &Registry),
     ) -> Result<(Self, Vec<Task>), Fatal> {
@@ -119,11 +120,13 @@ impl LogConsumers {
         let archiving = config.backup.clone().map(|store| {
             let (view, gaps, clock, registry) =
                 (peers.view.clone(), archive_gaps.clone(), clock.clone(), registry.clone());
+            let documents =
+                documents.clone().ok().map(|it| Arc::new(ArchivedDocuments(it)) as Arc<dyn DocumentSource>);
             Archiving::start(view.clone(), sinks.clone(), move || {
                 let (store, cluster) = (store.clone(), (view.clone(), gaps.clone()));
                 log_archiver(
                     cluster,
-                    Box::new(move || store.open()),
+                    (Box::new(move || store.open()), documents.clone()),
                     (ARCHIVE_INTERVAL, share),
                     (clock.clone(), &registry),
                 )
@@ -149,7 +152,6 @@ impl LogConsumers {
             configured: config.settings.sinks.clone().unwrap_or_default(),
             allowed_directories: config.sink_directories.clone(),
             history: history.clone(),
-            is_promoted: super::standby::is_promoted(&config.data_dir)?,
             metadata: metadata.clone(),
             metrics: registry.clone(),
             log_bytes: share.min(SINK_LOG_BYTES_MAX),

@@ -67,7 +67,7 @@ fn is_accepted(data_dir: &Path) -> Result<bool, Fatal> {
 }
 
 /// Whether a data directory is the result of a promotion, or has replaced one.
-pub(super) fn is_promoted(data_dir: &Path) -> Result<bool, Fatal> {
+fn is_promoted(data_dir: &Path) -> Result<bool, Fatal> {
     Ok(is_accepted(data_dir)? && is_restored(data_dir)
         || stored_identity(data_dir).is_some_and(|it| it.promoted))
 }

@@ -90,13 +90,14 @@ macro_rules! cluster_settings {
     (@is_online at_start) => { false };
     ($(
         $(#[$attribute:meta])*
-        $change:ident $name:ident: $flag:ty $(= $shown:literal)? => $value:ty, $parse:ident, $default:literal, $rule:expr;
+        $change:ident $isolation:ident $name:ident: $flag:ty $(= $shown:literal)?
+            => $value:ty, $parse:ident, $default:literal, $rule:expr;
     )*) => {
         tidemill_core::settings! {
             /// The flags for the settings of the cluster.
             #[serde(default)]
             pub struct ClusterFlags {
-                $($(#[$attribute])* cluster $name: $flag $(= $shown)?,)*
+                $($(#[$attribute])* cluster $isolation $name: $flag $(= $shown)?,)*
             }
         }
 
@@ -159,60 +160,64 @@ cluster_settings! {
     ///
     /// A broker that serves the network or a proxy needs a method, client certificates, or an explicit `none`.
     #[arg(help_heading = SECURITY)]
-    at_start auth: AuthChoice => AuthChoice, choice, "none", Rule::Safest(|it| u32::from(it != "none"));
+    at_start kept auth: AuthChoice => AuthChoice, choice, "none", Rule::Safest(|it| u32::from(it != "none"));
     /// Whether clients must present a certificate. The cluster stores it [default: required with --tls-client-ca and no
     /// --auth method, else that of the cluster, else optional]
     #[arg(help_heading = SECURITY)]
-    at_start tls_client_auth: ClientAuthChoice
+    at_start kept tls_client_auth: ClientAuthChoice
         => ClientAuthChoice, choice, "optional", Rule::Safest(position::<ClientAuthChoice>);
     /// Give the default tenant to callers who are assigned to no tenant [default: until a second tenant exists]
     #[arg(help_heading = SECURITY)]
-    online default_tenant_fallback: bool
+    online kept default_tenant_fallback: bool
         => TenantFallback, choice, "auto", Rule::Safest(position::<TenantFallback>);
     /// Reject a process instance whose business ID an active instance of the same process has. Use the same value on all
     /// brokers
     #[arg(help_heading = RESOURCES)]
-    online unique_business_ids: bool = false => bool, switch, "false", Rule::Compared;
+    online kept unique_business_ids: bool = false => bool, switch, "false", Rule::Compared;
     /// Write the variables of polled jobs to JOB_BATCH ACTIVATED records, even if no sink exports them. Use the same value on
     /// all brokers
     #[arg(help_heading = RESOURCES)]
-    online log_job_variables: bool = false => bool, switch, "false", Rule::Compared;
+    online kept log_job_variables: bool = false => bool, switch, "false", Rule::Compared;
     /// How long a repeated request with the same idempotency key returns the first process instance. Use the same value
     /// on all brokers
     #[arg(value_name = "SECONDS", help_heading = RESOURCES, value_parser = Seconds::parse::<NonZeroU32>)]
     #[serde(default, deserialize_with = "Seconds::deserialize")]
-    online idempotency_seconds: NonZeroU32 = 86400 => NonZeroU32, positive_seconds, "86400", Rule::Compared;
+    online kept idempotency_seconds: NonZeroU32 = 86400 => NonZeroU32, positive_seconds, "86400", Rule::Compared;
     /// What the history stores. If this is not set, the broker keeps its previous mode, or inherits that of its cluster
     /// [default: full]
     #[arg(help_heading = HISTORY)]
-    online history: HistoryChoice => HistoryChoice, choice, "full", Rule::Safest(position::<HistoryChoice>);
-    /// Number of days for which the history is retained
+    online kept history: HistoryChoice => HistoryChoice, choice, "full", Rule::Safest(position::<HistoryChoice>);
+    /// Number of days for which the history is retained [default: that of the cluster, else 36500]
     #[arg(value_name = "DAYS", help_heading = HISTORY, value_parser = Days::parse::<u32>)]
     #[serde(default, deserialize_with = "Days::deserialize")]
-    online history_days: u32 = 30 => u32, days, "30", Rule::Safest(|it| it.parse().unwrap_or(u32::MAX));
+    online kept history_days: u32 => u32, days, "36500", Rule::Safest(|it| it.parse().unwrap_or(u32::MAX));
+    /// Accept that --history-bytes deletes the oldest instances. Otherwise, a history that is 80% full is a problem
+    #[arg(help_heading = HISTORY)]
+    online kept history_rolling: bool = false => bool, switch, "false", Rule::Compared;
     /// Variables whose values are hidden from the history, sinks and people. `*` matches any text
     #[arg(value_name = "NAME,...", help_heading = HISTORY)]
-    online history_mask: Vec<String> => Patterns, patterns, "", Rule::Union;
+    online kept history_mask: Vec<String> => Patterns, patterns, "", Rule::Union;
     /// Variables that are omitted from the history entirely, including their names. `*` matches any text
     #[arg(value_name = "NAME,...", help_heading = HISTORY)]
-    online history_leave_out: Vec<String> => Patterns, patterns, "", Rule::Union;
-    /// Archive the log to the backup store every few seconds, which enables point-in-time recovery. It must be the same on
-    /// all brokers
+    online kept history_leave_out: Vec<String> => Patterns, patterns, "", Rule::Union;
+    /// Archive the log and new documents to the backup store every few seconds, which enables point-in-time recovery. It must
+    /// be the same on all brokers [default: true with --backup-store]
     #[arg(help_heading = BACKUP)]
-    online backup_log: bool = false => bool, switch, "false", Rule::Compared;
-    /// Create a backup whenever the newest one is this old. It must be the same on all brokers [default: disabled]
-    #[arg(value_name = "SECONDS", help_heading = BACKUP, value_parser = Seconds::parse::<NonZeroU32>)]
+    online off backup_log: bool => bool, switch, "false", Rule::Compared;
+    /// Create a backup whenever the newest one is this old, or never with 0. It must be the same on all brokers
+    /// [default: 3600 with --backup-store]
+    #[arg(value_name = "SECONDS", help_heading = BACKUP, value_parser = Seconds::parse::<u32>)]
     #[serde(default, deserialize_with = "Seconds::deserialize")]
-    online backup_interval_seconds: NonZeroU32 => u32, seconds, "0", Rule::Compared;
+    online off backup_interval_seconds: u32 => u32, seconds, "0", Rule::Compared;
     /// Delete the backups and the archived log that no restore to this many seconds ago or later needs. It must be the same
     /// on all brokers [default: disabled]
     #[arg(value_name = "SECONDS", help_heading = BACKUP, value_parser = Seconds::parse::<NonZeroU32>)]
     #[serde(default, deserialize_with = "Seconds::deserialize")]
-    online backup_retention_seconds: NonZeroU32 => u32, seconds, "0", Rule::Compared;
+    online off backup_retention_seconds: NonZeroU32 => u32, seconds, "0", Rule::Compared;
     /// Time zone for `now()`, `today()` and timers: a region such as `Europe/Berlin`, or a UTC offset. The cluster stores it,
     /// and changes it when all brokers have the new value [default: that of the cluster, else the system time zone]
     #[arg(value_name = "ZONE", allow_hyphen_values = true)]
-    online time_zone: String => Zone, zone, "Z", Rule::Safest(|_| 0);
+    online kept time_zone: String => Zone, zone, "Z", Rule::Safest(|_| 0);
 }
 
 impl Default for ClusterSettings {

@@ -195,6 +195,11 @@ impl SharedSettings {
         });
     }
 
+    /// Stores the retention that releases up to 0.4 had by default without storing it.
+    pub fn keep_earlier_retention(&self) {
+        self.change(|it| _ = it.stored.entry("history-days".to_owned()).or_insert_with(|| "30".to_owned()));
+    }
+
     /// Lets proxies use this broker, even if nobody has chosen a protection.
     pub fn serve_proxies(&self) {
         self.change(|it| it.serves_proxies = true);

@@ -149,6 +149,8 @@ test("a table is read by spreadsheets as it was written", async () => {
   assert.deepEqual([null, undefined, 0, false].map((value) => cell(value, ",")), ["", "", "0", "false"]);
   // Text that a spreadsheet would run stays text; numbers stay numbers.
   assert.deepEqual(["=1+1", "@x", "-5", "+49 30"].map((value) => cell(value, ",")), ["'=1+1", "'@x", "-5", "'+49 30"]);
+  const digits = ["007", "+49301234", "2251799813685249"];
+  assert.deepEqual([...digits, "0", "10"].map((value) => cell(value, ",")), [...digits.map((it) => `'${it}`), "0", "10"]);
   assert.equal(csvOf([{ a: 1, b: "x" }, { a: 2 }], ["a", "b"], ","), "1,x\r\n2,\r\n");
 });
 

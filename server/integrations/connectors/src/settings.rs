@@ -36,43 +36,43 @@ tidemill_core::settings! {
     pub struct Settings {
         /// Built-in connectors to run. Leave them off if another connector runtime handles the same types [default: none]
         #[arg(value_name = "NAME,...", help_heading = HEADING)]
-        machine connectors: Vec<Kind>,
+        machine off connectors: Vec<Kind>,
         /// Destinations that connectors may call: host names such as `api.example.com` or `*.example.com:443`, IP addresses,
         /// CIDR ranges, or the words `public`, `private` and `loopback`. The REST connector requires this setting
         #[arg(value_name = "HOST,...", help_heading = HEADING)]
-        machine connector_allow: Vec<String>,
+        machine off connector_allow: Vec<String>,
         /// Maximum number of REST connector jobs in progress in this process
         #[arg(value_name = "N", help_heading = HEADING)]
-        machine connector_concurrency: usize = 512,
+        machine off connector_concurrency: usize = 512,
         /// Maximum number of concurrent calls of the cluster to one host and port
         /// [default: an eighth of --connector-concurrency]
         #[arg(value_name = "N", help_heading = HEADING)]
-        machine connector_host_concurrency: usize,
+        machine off connector_host_concurrency: usize,
         /// Time that calls in progress get to finish when the process stops
         #[arg(value_name = "SECONDS", help_heading = HEADING, value_parser = Seconds::parse::<usize>)]
         #[serde(default, deserialize_with = "Seconds::deserialize")]
-        machine connector_stop_seconds: usize = 40,
+        machine off connector_stop_seconds: usize = 40,
         /// Size limit of a response to the REST connector, at most 48MiB
         #[arg(value_name = "BYTES", help_heading = HEADING)]
-        machine connector_response_bytes: ByteCount = "10MiB",
+        machine off connector_response_bytes: ByteCount = "10MiB",
         /// Listen address of the webhook connector
         #[arg(value_name = "ADDR", help_heading = HEADING)]
-        machine webhook_addr: String = "127.0.0.1:8086",
+        machine off webhook_addr: String = "127.0.0.1:8086",
         /// Public URL of the webhook connector, for signatures that include the URL [default: from the Host header]
         #[arg(value_name = "URL", help_heading = HEADING)]
-        machine webhook_url: String,
+        machine off webhook_url: String,
         /// Size limit of the body of a webhook request, at most 16MiB
         #[arg(value_name = "BYTES", help_heading = HEADING)]
-        machine webhook_body_bytes: ByteCount = "1MiB",
+        machine off webhook_body_bytes: ByteCount = "1MiB",
         /// Maximum number of requests per second to one webhook
         #[arg(value_name = "N", help_heading = HEADING)]
-        machine webhook_rate: usize = 1000,
+        machine off webhook_rate: usize = 1000,
         /// Certificate chain (PEM) with which the webhook connector serves HTTPS
         #[arg(value_name = "FILE", help_heading = HEADING)]
-        machine webhook_tls_cert: PathBuf,
+        machine off webhook_tls_cert: PathBuf,
         /// Private key (PEM) for --webhook-tls-cert
         #[arg(value_name = "FILE", help_heading = HEADING)]
-        machine webhook_tls_key: PathBuf,
+        machine off webhook_tls_key: PathBuf,
     }
 }
 

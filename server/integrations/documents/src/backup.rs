@@ -6,10 +6,11 @@
 //!
 //! Documents are grouped by shard and by the day of their upload. Old groups rarely change, so a backup need not read them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 
+use crate::changes::key_of;
 use crate::layout::{Name, SHARDS, sha256};
 use crate::{Document, DocumentError, DocumentStore};
 
@@ -63,7 +64,7 @@ impl DocumentStore {
         group.members.iter().filter_map(move |name| self.record(name).transpose())
     }
 
-    fn record(&self, name: &str) -> Result<Option<Vec<u8>>, DocumentError> {
+    pub(crate) fn record(&self, name: &str) -> Result<Option<Vec<u8>>, DocumentError> {
         let Some(document) = self.describe(name)? else { return Ok(None) };
         let Some(content) = self.content(&document)? else { return Ok(None) };
         let description = document.encode();
@@ -77,12 +78,24 @@ pub struct Import {
     /// The start of an incomplete record.
     buffer: Vec<u8>,
     count: u64,
+    /// The keys of the documents whose records are outdated.
+    changed: HashSet<String>,
 }
 
 impl Import {
     /// Starts an import.
     pub fn new(store: DocumentStore) -> Self {
-        Self { store, buffer: Vec::new(), count: 0 }
+        Self { store, buffer: Vec::new(), count: 0, changed: HashSet::new() }
+    }
+
+    /// Imports a change, which replaces any record of that document in [`Self::push`]. The record of a deletion is empty.
+    ///
+    /// # Errors
+    /// As for [`Self::push`].
+    pub fn push_change(&mut self, key: &str, record: &[u8]) -> Result<(), DocumentError> {
+        self.push(record)?;
+        self.changed.insert(key.to_owned());
+        Ok(())
     }
 
     /// Continues with the next bytes.
@@ -99,8 +112,10 @@ impl Import {
                 DocumentError::Invalid(format!("a document in the backup is invalid: {error}"))
             })?;
             let Some((content, rest)) = rest.split_at_checked(document.bytes as usize) else { break };
-            self.store.insert(&document, Bytes::copy_from_slice(content))?;
-            self.count += 1;
+            if !self.changed.contains(key_of(&document.description_name())) {
+                self.store.insert(&document, Bytes::copy_from_slice(content))?;
+                self.count += 1;
+            }
             unread = rest;
         }
         let consumed = self.buffer.len() - unread.len();

@@ -9,6 +9,7 @@
 //! store/   X/KEY                   a document's description, as JSON
 //!          X/KEY-NONCE-EXPIRY      its content, unchanged
 //!          brokers/CLUSTER-BROKER  written by each broker, which proves that they share the store
+//!          changes/...             the documents that the log archive lacks (changes.rs)
 //! ```
 //!
 //! `KEY` is a hash of the tenant and the document's id, so no user input is part of a name. `X` is its first digit. A
@@ -18,12 +19,14 @@
 //! All operations block. Call them from helper threads and tools.
 
 mod backup;
+mod changes;
 mod document;
 mod error;
 mod layout;
 pub mod limits;
 mod ownership;
 mod quota;
+mod relocation;
 mod service;
 mod store;
 mod sweep;
@@ -31,5 +34,6 @@ mod sweep;
 pub use backup::{Group, Import};
 pub use document::{Document, Metadata, NewDocument};
 pub use error::DocumentError;
+pub use relocation::{check_relocation, record_location};
 pub use service::{Documents, Settings};
 pub use store::{DocumentStore, Page};

@@ -5,7 +5,6 @@
 //! brokers/LOG_ID-NODE   a broker that uses the store; release 0.3 writes only these
 //! ```
 
-use bytes::Bytes;
 use tidemill_cluster::Lineage;
 
 use crate::{DocumentError, DocumentStore};
@@ -33,13 +32,12 @@ impl DocumentStore {
     /// # Errors
     /// The store belongs to another cluster, or fails.
     pub(crate) fn claim(&self, lineage: &Lineage) -> Result<(), DocumentError> {
-        let users = self.users()?;
+        let (users, lineage) = (self.users()?, &Lineage { replaces_parent: None, ..lineage.clone() });
         if let Some(owner) = lineage.foreign_owner(&users) {
             return Err(DocumentError::Foreign { owner, own: lineage.id });
         }
         if !users.contains(lineage) {
-            let content = Bytes::from(serde_json::to_vec(lineage).expect("plain data"));
-            self.objects.overwrite(&format!("clusters/{:016x}", lineage.id), content)?;
+            self.objects.overwrite(&format!("clusters/{:016x}", lineage.id), lineage.json().into())?;
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The operations of a broker's API on documents, with their limits.
 
 use std::collections::HashSet;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -40,6 +41,10 @@ pub struct Settings {
     pub location: Location,
     /// Whether the store is in the data directory, where it must leave space for the log.
     pub is_in_data_directory: bool,
+    /// The data directory.
+    pub data_dir: PathBuf,
+    /// Whether the broker has a backup store.
+    pub has_backups: bool,
     /// The size limit of one document.
     pub document_bytes: u64,
     /// The size limit of all documents together.
@@ -153,6 +158,14 @@ impl Documents {
         self.check_sharing(&self.peers()).map(|()| &self.store)
     }
 
+    /// The store, for the log archive, and the ID under which it has this cluster's changes.
+    ///
+    /// # Errors
+    /// It belongs to another cluster, or fails.
+    pub fn changed_store(&self) -> Result<(&DocumentStore, u64), DocumentError> {
+        self.check_owner().map(|()| (&self.store, self.view.cluster_id()))
+    }
+
     fn now_ms(&self) -> i64 {
         self.clock.wall().ms()
     }
@@ -171,7 +184,32 @@ impl Documents {
         let result = self.store.claim(&lineage);
         let refusal = result.as_ref().err().filter(|it| matches!(it, DocumentError::Foreign { .. }));
         self.view.problems().set(Problem::DocumentStore, refusal.map(ToString::to_string));
-        result.map(|()| *locked(&self.claimed) = Some(lineage))
+        result.and_then(|()| crate::record_location(&self.settings.data_dir, &self.settings.location))?;
+        *locked(&self.claimed) = Some(lineage);
+        Ok(())
+    }
+
+    /// Keeps a copy from deleting the documents of its original.
+    fn check_deletion(&self) -> Result<(), DocumentError> {
+        self.check_owner()?;
+        let is_other = |user: &Lineage| user.log_id != self.view.cluster_id();
+        if self.view.is_copy()
+            && !self.settings.is_in_data_directory
+            && self.store.users()?.iter().any(is_other)
+        {
+            let reason = "This restored cluster shares its document store with the original, so it deletes no documents until \
+                          `tidemill cluster replace-original`";
+            return Err(DocumentError::NoStore(reason.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Lets the log archive find a document that was stored or deleted.
+    fn note_change(&self, description: &str) -> Result<(), DocumentError> {
+        match self.settings.has_backups && self.view.settings().current().backup_log {
+            true => self.store.note_change(self.view.cluster_id(), description, self.now_ms()),
+            false => Ok(()),
+        }
     }
 
     /// A store that is half full is swept often, because sweeps also find the uploads of the other brokers.
@@ -314,7 +352,10 @@ impl Documents {
                 ledger.uploaded.add(Usage::of(bytes));
             }
         });
-        if inserted? { Ok(document) } else { Err(DocumentError::AlreadyExists(document.id)) }
+        if !inserted? {
+            return Err(DocumentError::AlreadyExists(document.id));
+        }
+        self.note_change(&document.description_name()).map(|()| document)
     }
 
     /// Finds a document. The hash proves that the caller has its reference, and has not just guessed its id.
@@ -379,8 +420,8 @@ impl Documents {
         )?;
         let no_links = "Links are available only if --document-store is in S3 or Google Cloud Storage; \
                         download the document instead";
-        let url = url.ok_or_else(|| DocumentError::Invalid(no_links.to_owned()))?;
-        Ok((url, (now_ms / 1000 + seconds) * 1000))
+        let (url, lifetime) = url.ok_or_else(|| DocumentError::Invalid(no_links.to_owned()))?;
+        Ok((url, (now_ms / 1000 + lifetime.as_secs() as i64) * 1000))
     }
 
     /// Deletes a document, even a corrupt one.
@@ -388,17 +429,20 @@ impl Documents {
     /// # Errors
     /// It does not exist, or the store fails.
     pub fn delete(&self, tenant: &str, id: &str) -> Result<(), DocumentError> {
-        self.check_owner()?;
+        self.check_deletion()?;
         let name = description_name(tenant, id);
         let removed = match self.store.remove_if(&name, |_| true) {
             // The sweep removes the content.
-            Err(DocumentError::Corrupt(_)) => return Ok(self.store.objects.remove_durably(&name)?),
+            Err(DocumentError::Corrupt(_)) => {
+                self.store.objects.remove_durably(&name)?;
+                return self.note_change(&name);
+            }
             removed => removed?,
         };
         let document =
             removed.filter(|document| !document.is_expired(self.now_ms())).ok_or_else(|| not_found(id))?;
         self.update_ledger(|ledger| ledger.stored.subtract(Usage::of(document.bytes)));
-        Ok(())
+        self.note_change(&name)
     }
 
     /// Lists the documents of all tenants after a cursor, which is empty for the first page.
@@ -415,7 +459,7 @@ impl Documents {
     /// # Errors
     /// The store fails.
     pub fn purge(&self) -> Result<(), DocumentError> {
-        self.check_owner()?;
+        self.check_deletion()?;
         self.store.clear()?;
         self.list_with(DocumentStore::measure)
     }

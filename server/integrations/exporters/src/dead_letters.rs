@@ -8,6 +8,7 @@
 //! are derived again after a restart.
 
 pub mod cleaner;
+pub mod copies;
 pub mod counts;
 pub mod erasures;
 pub mod handover;
@@ -28,6 +29,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_sinks::{Failure, Sinks};
 
 use self::cleaner::Cleaner;
+use self::copies::Copies;
 use self::counts::Counts;
 use crate::limits::DEAD_LETTER_BYTES_MAX;
 use crate::rejections::Streak;
@@ -55,6 +57,7 @@ pub struct DeadLetterStore {
     /// Appends share it. It is held exclusively while a file that they use is renamed or rewritten.
     appends: Arc<RwLock<()>>,
     pub cleaner: Arc<Cleaner>,
+    pub copies: Copies,
     counts: Counts,
 }
 
@@ -69,7 +72,13 @@ pub struct DeadLetterFile {
 impl DeadLetterStore {
     pub fn new(directory: PathBuf, view: Arc<ClusterView>, sinks: Sinks) -> Self {
         let cleaner = Arc::new(Cleaner::new(view, sinks));
-        Self { directory, appends: Arc::default(), cleaner, counts: Counts::default() }
+        Self {
+            directory,
+            appends: Arc::default(),
+            cleaner,
+            copies: Copies::default(),
+            counts: Counts::default(),
+        }
     }
 
     /// The file is created with its first record. A replay or a handover only moves records between files, so it passes
@@ -106,7 +115,7 @@ impl DeadLetterStore {
         Ok(files)
     }
 
-    /// The files of all sinks, including removed ones, each with the name of its sink.
+    /// The files of all sinks, including removed ones and [copies], each with the name of its sink.
     fn all_files(&self) -> io::Result<Vec<(String, DeadLetterFile)>> {
         let mut all = Vec::new();
         let entries = match fs::read_dir(&self.directory) {
@@ -147,6 +156,20 @@ impl DeadLetterStore {
             fs::remove_file(&file.path)?;
         }
         File::open(file.path.parent().expect("the file is in a directory"))?.sync_all()
+    }
+
+    /// Makes these complete lines the only ones of a sink and a partition that no replay uses.
+    fn replace(&self, sink: &str, partition: PartitionId, lines: &[u8]) -> io::Result<()> {
+        let _exclusive = self.appends.write().unwrap_or_else(PoisonError::into_inner);
+        let (path, temporary) = (self.writer(sink, partition, None).path, self.directory.join(TEMPORARY));
+        if lines.is_empty() {
+            return ignore_missing(fs::remove_file(path));
+        }
+        fs::create_dir_all(self.directory.join(sink))?;
+        let mut file = File::create(&temporary)?;
+        file.write_all(lines).and_then(|()| file.sync_all())?;
+        fs::rename(&temporary, &path)?;
+        path.ancestors().skip(1).take(3).try_for_each(|directory| File::open(directory)?.sync_all())
     }
 
     /// Removes what an interrupted rewrite has left.
@@ -231,6 +254,14 @@ impl DeadLetters {
 
     /// Like [`Self::add`], for a line that may be malformed.
     pub fn add_line(&self, line: &[u8]) -> Result<(), Failure> {
+        self.add_lines(&[line])
+    }
+
+    /// Like [`Self::add_line`], with one flush for all.
+    pub fn add_lines(&self, lines: &[&[u8]]) -> Result<(), Failure> {
+        if lines.is_empty() {
+            return Ok(());
+        }
         let path = self.path.display();
         if fs::metadata(&self.path).is_ok_and(|file| file.len() >= self.bytes_max) {
             return Err(Failure::from(format!(
@@ -240,16 +271,27 @@ impl DeadLetters {
             )));
         }
         let _shared = self.appends.read().unwrap_or_else(PoisonError::into_inner);
-        append(&self.path, line).context(format_args!("cannot write the dead-letter file {path}"))?;
-        self.cleaner.note(self.partition, line);
-        self.count.fetch_add(1, Ordering::Relaxed);
+        append(&self.path, &lines.join(&b'\n'))
+            .context(format_args!("cannot write the dead-letter file {path}"))?;
+        lines.iter().for_each(|line| self.cleaner.note(self.partition, line));
+        self.count.fetch_add(lines.len() as u64, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Whether records were added since the last [`Self::take_count`].
+    pub fn has_new(&self) -> bool {
+        self.count.load(Ordering::Relaxed) > 0
     }
 
     /// The number of records that were added since the last call.
     pub fn take_count(&self) -> u64 {
         self.count.swap(0, Ordering::Relaxed)
     }
+}
+
+/// The lines of a text that are not blank.
+pub fn lines_of(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty())
 }
 
 /// A file that was listed may have been moved since.

@@ -64,8 +64,8 @@ pub enum Start {
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum LagPolicy {
-    #[default]
     Skip,
+    #[default]
     Backpressure,
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use serde_json::Value;
-use tidemill_cluster::{SharedSettings, Topic};
+use tidemill_cluster::{Lineage, SharedSettings, Topic};
 use tidemill_core::ids::PartitionId;
 use tidemill_history::History;
 use tidemill_history::external::{Inventory, Sample, Scan, ScanPage};
@@ -53,6 +53,7 @@ pub trait Target: Send + Sync {
 
 /// A batch of a partition's dead letters.
 pub struct Replay<'a> {
+    pub lineage: Lineage,
     pub partition: PartitionId,
     pub letters: &'a [DeadLetter<'a>],
     pub filter: Filter,
@@ -106,6 +107,8 @@ pub trait Exporter: Send {
 
 /// The partition, settings and saved state that an [`Exporter`] starts with.
 pub struct Context {
+    /// The cluster.
+    pub lineage: Lineage,
     /// The partition.
     pub partition: PartitionId,
     /// The term in which this broker leads it.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
-use tidemill_cluster::{ClusterSettings, ClusterView, Topic};
+use tidemill_cluster::{ClusterSettings, ClusterView, Lineage, Topic};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
@@ -30,6 +30,10 @@ pub struct Broker {
 }
 
 impl Broker {
+    pub fn lineage(&self) -> Lineage {
+        self.view.lineage().unwrap_or_default()
+    }
+
     pub fn topic(&self, partition: PartitionId) -> Option<Topic> {
         self.view.topic_directory().topics().iter().find(|topic| topic.contains(partition)).cloned()
     }
@@ -99,6 +103,7 @@ impl LeaderOnly {
         dead_letters: &DeadLetters,
     ) -> Result<Box<dyn Exporter>, Failure> {
         self.definition.target.open(Context {
+            lineage: self.broker.lineage(),
             partition,
             term,
             topic: self.broker.topic(partition).ok_or_else(leader_changed)?,
@@ -218,6 +223,10 @@ impl Sink for LeaderSink {
     fn flush(&mut self) -> Result<(), Failure> {
         if let Some(exporter) = &mut self.exporter {
             self.checkpoint.state = exporter.flush(self.place)?;
+        }
+        if self.dead_letters.has_new() {
+            let broker = &*self.of.broker;
+            broker.dead_letters.copies.replicate(broker, &self.of.name, self.partition)?;
         }
         self.store(self.place);
         Ok(())

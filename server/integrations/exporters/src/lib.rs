@@ -18,6 +18,7 @@
 //!    from another replica.
 //! 3. Secrets are never stored, replicated or logged. A definition only names the file or variable that holds one.
 //! 4. Erasures and masks apply to the dead letters on every broker, and before any of them is replayed.
+//! 5. A majority of a partition's replicas has a dead letter before a checkpoint passes its record.
 
 mod access;
 mod changes;

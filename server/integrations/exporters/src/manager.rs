@@ -1,5 +1,7 @@
 //! Starts, stops and controls the exporters of a broker.
 
+mod topic_deletion;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
@@ -22,9 +24,9 @@ use tidemill_sinks::{Failure, OnLag, Setup, SinkState, SinkStatus, Sinks, Unknow
 use crate::ExporterError::{self, NotFound, Refused, Thread, Unavailable};
 use crate::access::Access;
 use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
-use crate::dead_letters::DeadLetterStore;
 use crate::dead_letters::counts::{Gauges, LetterCount};
 use crate::dead_letters::handover::{self, Backlog};
+use crate::dead_letters::{DeadLetterStore, lines_of};
 use crate::definition::{BUILT_IN_NAMES, Definition, Unusable, check_name, merge};
 use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
@@ -54,8 +56,6 @@ pub struct Settings {
     pub allowed_directories: Vec<PathBuf>,
     /// The history, unless it is off.
     pub history: Option<History>,
-    /// Whether this broker was a standby. Its cluster has replaced the primary, and therefore takes over its sinks.
-    pub is_promoted: bool,
     /// Stores the definitions.
     pub metadata: MetadataWriter,
     /// The default for the log that is retained per partition, in bytes.
@@ -195,7 +195,7 @@ impl Exporters {
         Ok(exporters)
     }
 
-    /// Starts the task that applies erasures and masks to the dead letters, hands them over, and updates their metric.
+    /// Starts the task that applies erasures and masks to the dead letters, copies them, and updates their metric.
     fn start_cleaning(self: &Arc<Self>) -> std::io::Result<()> {
         let mut last_error = None;
         Task::start_for("dead-letters", self, move |exporters| {
@@ -206,17 +206,18 @@ impl Exporters {
             exporters.update_gauges();
             let start_ns = broker.clock.monotonic_ns();
             let cleaned = broker.dead_letters.cleaner.step(broker);
-            let work = Duration::from_nanos(broker.clock.monotonic_ns() - start_ns);
             let error = match cleaned {
                 Err(error) => Some(format!("cannot apply deletions and masks to the dead letters: {error}")),
-                Ok(()) => {
-                    handover::step(broker).err().map(|it| format!("cannot hand over the dead letters: {it}"))
-                }
+                Ok(()) => handover::step(broker)
+                    .and_then(|()| broker.dead_letters.copies.step(broker))
+                    .err()
+                    .map(|it| format!("cannot send the dead letters to other brokers: {it}")),
             };
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                 tracing::error!("{error}; retrying");
             }
             last_error = error;
+            let work = Duration::from_nanos(broker.clock.monotonic_ns() - start_ns);
             Next::After((work * CLEANING_PAUSE_FACTOR).clamp(SYNC_INTERVAL, CLEANING_PAUSE_MAX))
         })
     }
@@ -262,6 +263,15 @@ impl Exporters {
         Ok(definition)
     }
 
+    /// Whether a sink belongs to the cluster that this one was restored from, and so must not export.
+    fn is_inherited(&self, name: &str, entry: &Entry) -> bool {
+        let view = &self.broker.view;
+        match view.is_copy() {
+            true => entry.cluster_id != view.cluster_id(),
+            false => !self.settings.configured.contains_key(name) && entry.is_inherited_by(view.cluster_id()),
+        }
+    }
+
     /// Makes the running sinks match the configuration file and the shared state. The file wins if both have a name.
     fn reconcile(&self, running: &mut Option<BTreeMap<String, Running>>) {
         let Some(running) = running.as_mut().filter(|_| !self.broker.view.map().is_isolated()) else {
@@ -272,8 +282,7 @@ impl Exporters {
         self.broker.state.follow(&self.broker.view);
         let (sinks, mut entries) = (&self.broker.sinks, self.broker.state.entries());
         for (name, settings) in &self.settings.configured {
-            let entry = entries.entry(name.clone()).or_default();
-            (entry.definition, entry.cluster_id) = (Some(settings.clone()), 0);
+            entries.entry(name.clone()).or_default().definition = Some(settings.clone());
         }
         entries.retain(|_, entry| entry.definition.is_some());
         running.retain(|name, sink| {
@@ -287,16 +296,13 @@ impl Exporters {
         let now_ms = self.broker.clock.wall().ms();
         for (name, entry) in entries {
             let pause = u64::try_from(entry.paused_until_ms - now_ms).ok().map(Duration::from_millis);
-            let is_inherited = entry.is_inherited_by(self.broker.view.cluster_id());
+            let is_inherited = self.is_inherited(&name, &entry);
             sinks.control(&name, if is_inherited { Some(SINK_PAUSE_MAX) } else { pause }, entry.skips);
             if running.get(&name).is_some_and(|sink| sink.settings == entry.definition) {
                 continue;
             }
-            if is_inherited && !self.settings.is_promoted {
-                tracing::warn!(
-                    sink = name,
-                    "a restored sink is paused; resume it, add it again or remove it"
-                );
+            if is_inherited && !self.broker.lineage().is_successor() {
+                tracing::warn!(sink = name, "a restored sink is paused");
             }
             let previous = running.get(&name).and_then(|it| Some(&*it.sink.as_ref().ok()?.definition));
             let sink = self.start_sink(&name, &entry, previous);
@@ -360,12 +366,12 @@ impl Exporters {
         is_complete.then(|| self.broker.state.entries()).ok_or(MetadataError::Unavailable)
     }
 
-    /// Stores the entries of release 0.3, and those of the primary after a promotion.
+    /// Stores the entries of release 0.3, and those of a cluster that this one has replaced.
     fn import(&self) {
         let (view, entries) = (&self.broker.view, self.broker.state.entries());
         let is_missing = view.catalog().metadata().get(SINKS_ENTRY).is_none();
-        let is_inherited =
-            |entry: &Entry| self.settings.is_promoted && entry.is_inherited_by(view.cluster_id());
+        let is_successor = self.broker.lineage().is_successor();
+        let is_inherited = |entry: &Entry| is_successor && entry.is_inherited_by(view.cluster_id());
         let is_needed = entries.values().any(|entry| is_missing || is_inherited(entry));
         if is_needed && view.catalog().is_confirmed() && view.own_term(PartitionId::CATALOG).is_some() {
             // The next call repeats it.
@@ -550,8 +556,11 @@ impl Exporters {
     ) -> Result<(), String> {
         check_name(name)?;
         let writer = self.broker.dead_letters.writer(name, partition, None);
-        let mut lines = lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-        lines.try_for_each(|line| writer.add_line(line)).map_err(|failure| failure.to_string())
+        writer.add_lines(&Vec::from_iter(lines_of(lines))).map_err(|failure| failure.to_string())
+    }
+
+    pub(crate) fn broker(&self) -> &Broker {
+        &self.broker
     }
 
     pub(crate) fn own_dead_letters(&self, name: &str) -> Result<LetterListing, String> {
@@ -596,12 +605,7 @@ impl Exporters {
         is_first: bool,
     ) -> Result<BTreeMap<BrokerId, ReplayStep>, ExporterError> {
         self.running_sink(name)?;
-        if self
-            .broker
-            .state
-            .entry(name)
-            .is_some_and(|entry| entry.is_inherited_by(self.broker.view.cluster_id()))
-        {
+        if self.is_inherited(name, &self.broker.state.entry(name).unwrap_or_default()) {
             return Err(Refused(format!("sink '{name}' was restored from another cluster; resume it first")));
         }
         let mut steps = BTreeMap::from_iter(self.broker.peers.replay(name, is_first));

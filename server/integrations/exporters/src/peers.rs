@@ -15,6 +15,7 @@ use tidemill_core::time::Clock;
 use tidemill_sinks::{Batch, Failure, SinkPosition, SinkStatus, Sinks, oldest_position, read_batch};
 
 use crate::Exporters;
+use crate::dead_letters::copies;
 use crate::dead_letters::counts::LetterCount;
 use crate::dead_letters::erasures::{self, Scan};
 use crate::dead_letters::handover::Backlog;
@@ -25,6 +26,8 @@ use crate::state::{Item, SharedState};
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a listing waits for all peers together. `tidemill status` gives up after twice this time.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// A request about copies may read and flush a whole dead-letter file.
+const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of the log in one response. Raft's messages share the connection.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The number of items in one request.
@@ -54,6 +57,8 @@ enum Request {
         partition: PartitionId,
         base64: String,
     },
+    /// A request of this broker about the copies of its dead letters.
+    Copies(BrokerId, copies::Request),
     Erasures {
         partition: PartitionId,
         after: u64,
@@ -85,6 +90,7 @@ enum Response {
     LetterCounts(Vec<LetterCount>),
     Backlog(Backlog),
     HandedOver(Result<(), String>),
+    Copies(Result<copies::Response, String>),
     Erasures(Scan),
 }
 
@@ -243,6 +249,19 @@ impl Peers {
         Err(Failure::from(reason))
     }
 
+    /// Sends a request about the copies that a peer has of this broker's dead letters.
+    pub fn copies(&self, broker: BrokerId, request: copies::Request) -> Result<copies::Response, Failure> {
+        let request = Request::Copies(self.view.broker_id(), request);
+        let requests = self.view.is_reachable_broker(broker).then_some((broker, &request));
+        let reason = match self.call_each(requests.into_iter(), COPY_TIMEOUT).pop() {
+            Some((_, Ok(Response::Copies(Ok(response))))) => return Ok(response),
+            Some((_, Ok(Response::Copies(Err(reason))))) => reason,
+            Some((_, Err(error))) => error.to_string(),
+            _ => "it is unreachable".to_owned(),
+        };
+        Err(Failure::from(format!("broker {broker}: {reason}")))
+    }
+
     /// The erasures after an entry, from each other replica of the partition that responds.
     pub fn erasures(&self, partition: PartitionId, after: u64) -> Vec<Scan> {
         let (members, request) = (self.view.map().members(partition), Request::Erasures { partition, after });
@@ -369,6 +388,13 @@ fn respond(
         Request::HandOver { sink, partition, base64 } => {
             let lines = STANDARD.decode(base64).ok()?;
             Response::HandedOver(exporters.get()?.upgrade()?.store_letters(&sink, partition, &lines))
+        }
+        Request::Copies(owner, request) => {
+            let exporters = exporters.get()?.upgrade()?;
+            let store = &exporters.broker().dead_letters;
+            Response::Copies(
+                store.copies.respond(store, owner, request).map_err(|failure| failure.to_string()),
+            )
         }
         Request::Erasures { partition, after } => {
             Response::Erasures(erasures::scan(&sinks.journal(partition)?, after).ok()?)

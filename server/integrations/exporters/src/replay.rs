@@ -100,6 +100,8 @@ fn replay_files(sink: &LeaderOnly, is_first: bool, step: &mut ReplayStep) -> Res
     let (broker, store) = (&*sink.broker, &sink.broker.dead_letters);
     let end_ns = broker.clock.monotonic_ns() + STEP_TIME.as_nanos() as u64;
     if is_first {
+        // A broker with a new disk gets its letters back first. The replay reports the brokers that do not respond.
+        let _ = store.copies.step(broker);
         let _exclusive = store.cleaner.exclude();
         store.start_replay(&sink.name).map_err(unusable)?;
     }
@@ -136,7 +138,13 @@ fn replay_batch(sink: &LeaderOnly, mut file: DeadLetterFile, step: &mut ReplaySt
     }
     let dead_letters = sink.broker.dead_letters.writer(&sink.name, file.partition, None);
     let filter = sink.definition.filter.clone();
-    let replay = Replay { partition: file.partition, letters: &letters, filter, dead_letters: &dead_letters };
+    let replay = Replay {
+        lineage: sink.broker.lineage(),
+        partition: file.partition,
+        letters: &letters,
+        filter,
+        dead_letters: &dead_letters,
+    };
     sink.definition.target.replay(replay)?;
     malformed.into_iter().try_for_each(|line| dead_letters.add_line(line))?;
     file.advance(bytes).map_err(unusable)?;

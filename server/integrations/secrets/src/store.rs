@@ -26,10 +26,10 @@ tidemill_core::settings! {
         /// Directory with one file per secret. The secrets of a tenant are in a subdirectory with the tenant's ID
         /// [default: disabled]
         #[arg(value_name = "DIR", help_heading = "Secrets")]
-        machine secrets_dir: PathBuf,
+        machine off secrets_dir: PathBuf,
         /// Prefix of the environment variables that hold secrets. With an empty prefix, no variables are read
         #[arg(value_name = "PREFIX", help_heading = "Secrets")]
-        machine secrets_env_prefix: String = "TIDEMILL_SECRET_",
+        machine off secrets_env_prefix: String = "TIDEMILL_SECRET_",
     }
 }
 

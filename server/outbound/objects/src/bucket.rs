@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::path::Path as ObjectPath;
@@ -21,6 +21,12 @@ const MACHINE_VARIABLE: &str = "TIDEMILL_MACHINE_CREDENTIALS";
 /// Range of the randomized exponential backoff between two attempts.
 pub(crate) const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// A link ends with the temporary credentials that have signed it. `object_store` renews them when this much time remains, and
+/// does not reveal their expiry.
+const ROLE_LINK_TIME_MAX: Duration = Duration::from_mins(5);
+/// The time for which Google guarantees the key that signs for the identity of a machine.
+const GOOGLE_LINK_TIME_MAX: Duration = Duration::from_hours(12);
 
 /// The value of the first of these variables that is set.
 fn variable(names: &[&str]) -> Option<String> {
@@ -59,21 +65,38 @@ pub(crate) fn s3(name: &str, retry_time: Duration) -> Result<AmazonS3, ContextEr
         ],
         "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN",
     )?;
-    let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_http_connector(Connector);
+    let connector = Connector::default();
+    let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_http_connector(connector.clone());
     let builder =
         builder.with_allow_http(is_plain(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]));
-    builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)
+    let region =
+        builder.get_config_value(&AmazonS3ConfigKey::Region).unwrap_or_else(|| "us-east-1".to_owned());
+    // Directory buckets have no Object Lock, and sign with other credentials.
+    let is_express = builder.get_config_value(&AmazonS3ConfigKey::S3Express).as_deref() == Some("true");
+    let client = builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)?;
+    if !is_express {
+        connector.s3.get_or_init(|| (Arc::downgrade(client.credentials()), region));
+    }
+    Ok(client)
 }
 
-/// A client, and the signer of download links if the service has them.
-pub(crate) type Client = (Arc<dyn ObjectStore>, Option<Arc<dyn Signer>>);
+/// The signer of download links, and the time for which its credentials are certain to last.
+pub(crate) type Links = (Arc<dyn Signer>, Duration);
+
+/// A client, and its links if the service has them.
+pub(crate) type Client = (Arc<dyn ObjectStore>, Option<Links>);
 
 /// Creates a client. Failed requests are retried for `retry_time`.
 pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Result<Client, ContextError> {
     Ok(match service {
         Service::S3 => {
             let client = Arc::new(s3(name, retry_time)?);
-            (Arc::<AmazonS3>::clone(&client), Some(client))
+            let has_key =
+                variable(&["AWS_ACCESS_KEY_ID"]).is_some() && variable(&["AWS_SESSION_TOKEN"]).is_none();
+            (
+                Arc::<AmazonS3>::clone(&client),
+                Some((client, if has_key { Duration::MAX } else { ROLE_LINK_TIME_MAX })),
+            )
         }
         Service::Google => {
             let sets: [&[&str]; 3] = [
@@ -83,13 +106,16 @@ pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Res
             ];
             check_credentials(&sets, "GOOGLE_APPLICATION_CREDENTIALS")?;
             let allow_http = GoogleConfigKey::Client(ClientConfigKey::AllowHttp);
-            let builder =
-                GoogleCloudStorageBuilder::from_env().with_bucket_name(name).with_http_connector(Connector);
+            let builder = GoogleCloudStorageBuilder::from_env()
+                .with_bucket_name(name)
+                .with_http_connector(Connector::default());
             let builder = builder.with_config(allow_http, is_plain(&["GOOGLE_BASE_URL"]).to_string());
             // Bulk deletes need the JSON API. All other requests use the XML API, and an endpoint may offer only that.
             let builder = builder.with_disable_bulk_delete(true);
             let client = Arc::new(builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)?);
-            (Arc::clone(&client) as Arc<dyn ObjectStore>, Some(client))
+            let has_key = variable(&sets.concat()).is_some();
+            let link_time = if has_key { Duration::MAX } else { GOOGLE_LINK_TIME_MAX };
+            (Arc::clone(&client) as Arc<dyn ObjectStore>, Some((client, link_time)))
         }
         Service::Azure => {
             check_credentials(
@@ -103,8 +129,9 @@ pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Res
                  AZURE_CLIENT_SECRET or AZURE_FEDERATED_TOKEN_FILE",
             )?;
             variable(&["AZURE_STORAGE_ACCOUNT_NAME"]).ok_or("AZURE_STORAGE_ACCOUNT_NAME is not set")?;
-            let builder =
-                MicrosoftAzureBuilder::from_env().with_container_name(name).with_http_connector(Connector);
+            let builder = MicrosoftAzureBuilder::from_env()
+                .with_container_name(name)
+                .with_http_connector(Connector::default());
             let builder = builder.with_allow_http(is_plain(&["AZURE_STORAGE_ENDPOINT"]));
             // The library cannot sign the file name and the content type of a link.
             (Arc::new(builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)?), None)

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
-use object_store::signer::{SignedUrlOptions, Signer};
+use object_store::signer::SignedUrlOptions;
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
 use tidemill_core::{ContextError, ErrorContext};
 use tokio::runtime::Runtime;
@@ -56,8 +56,7 @@ pub struct Options {
 
 enum Kind {
     Directory(PathBuf),
-    /// With the signer of its links, if it has any.
-    Bucket(Option<Arc<dyn Signer>>),
+    Bucket(Option<bucket::Links>),
 }
 
 /// Named objects in a directory or a bucket. Every method fails if the store does.
@@ -155,6 +154,25 @@ impl Objects {
     pub fn overwrite(&self, name: &str, bytes: Bytes) -> Result<(), ObjectError> {
         self.wait(self.store.put(&self.path(name), bytes.into()))?;
         Ok(())
+    }
+
+    /// Like [`Self::overwrite`], but returns `false` if the object exists in a bucket that refuses to replace it. Google Cloud
+    /// Storage does so without the permission to delete, and it and Azure do under a retention policy.
+    pub fn overwrite_if_allowed(&self, name: &str, bytes: Bytes) -> Result<bool, ObjectError> {
+        match self.wait(self.store.put(&self.path(name), bytes.into())) {
+            Err(Error::PermissionDenied { .. } | Error::AlreadyExists { .. })
+                if self.find(name)?.is_some() =>
+            {
+                Ok(false)
+            }
+            result => Ok(result.map(|_| true)?),
+        }
+    }
+
+    /// The name within a directory of a bucket that sorts first. It takes one request.
+    pub fn first_in(&self, directory: &str) -> Result<Option<String>, ObjectError> {
+        let first = self.wait(self.store.list(Some(&self.path(directory))).try_next())?;
+        Ok(first.and_then(|meta| meta.location.filename().map(str::to_owned)))
     }
 
     /// Whether the store refuses to create an object that exists. Some that imitate S3 ignore the condition. The first call
@@ -285,17 +303,19 @@ impl Objects {
         Ok(directory::remove_half_written(&root.join(name), before_ms).context(name)?)
     }
 
-    /// A URL for downloading an object without credentials, with these query parameters. Directories and Azure have none.
+    /// A URL for downloading an object without credentials, with these query parameters, and its lifetime. That is shorter than
+    /// requested if the credentials may expire before. Directories and Azure have none.
     pub fn signed_url(
         &self,
         name: &str,
         lifetime: Duration,
         query: &[(&str, &str)],
-    ) -> Result<Option<String>, ObjectError> {
-        let Kind::Bucket(Some(signer)) = &self.kind else { return Ok(None) };
+    ) -> Result<Option<(String, Duration)>, ObjectError> {
+        let Kind::Bucket(Some((signer, lifetime_max))) = &self.kind else { return Ok(None) };
         let (path, options) = (self.path(name), SignedUrlOptions::new().with_query(query.iter().copied()));
+        let lifetime = lifetime.min(*lifetime_max);
         let url = self.wait(signer.signed_url_opts(::http::Method::GET, &path, lifetime, &options))?;
-        Ok(Some(url.into()))
+        Ok(Some((url.into(), lifetime)))
     }
 }
 

@@ -1,5 +1,7 @@
 //! What the history takes of its space and of its days.
 
+use tidemill_core::ids::PartitionId;
+
 use crate::History;
 use crate::archive::DAY_MS;
 use crate::database::file_bytes;
@@ -35,19 +37,31 @@ impl History {
             );
             days.extend(catalog.finished().map(|(_, document)| document.day()));
         }
-        let (mut bytes, days) = (0, days.len());
-        let partitions = self.partitions();
-        for partition in &partitions {
-            let files = self.settings.files(*partition);
-            let segments = files
-                .segments()?
-                .into_iter()
-                .flat_map(|number| files.segment_paths(number))
-                .chain(files.groups()?);
-            let paths = segments.chain(files.day_files()?).chain([files.definitions(), files.running()]);
-            bytes += paths.map(|path| file_bytes(&path)).sum::<u64>();
-        }
+        let (partitions, days) = (self.partitions(), days.len());
+        let bytes = partitions.iter().map(|it| self.bytes_of(*it)).sum::<std::io::Result<u64>>()?;
         let bytes_max = self.settings.share() * partitions.len().max(1) as u64;
         Ok(Usage { bytes, bytes_max, days, days_max: self.policy().days })
+    }
+
+    /// The percentage of its share of the size limit that the fullest partition uses.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn fullest_percent(&self) -> std::io::Result<u64> {
+        let bytes = self
+            .partitions()
+            .into_iter()
+            .try_fold(0, |most, it| self.bytes_of(it).map(|own| own.max(most)))?;
+        Ok(100 * bytes / self.settings.share().max(1))
+    }
+
+    fn bytes_of(&self, partition: PartitionId) -> std::io::Result<u64> {
+        let files = self.settings.files(partition);
+        let segments = files.segments()?.into_iter().flat_map(|number| files.segment_paths(number));
+        let paths = segments
+            .chain(files.groups()?)
+            .chain(files.day_files()?)
+            .chain([files.definitions(), files.running()]);
+        Ok(paths.map(|path| file_bytes(&path)).sum())
     }
 }

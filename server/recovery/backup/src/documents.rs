@@ -67,10 +67,25 @@ impl RestorePoint {
     /// # Errors
     /// The store is corrupt or fails.
     pub fn has_documents(&self, store: &Store) -> Result<bool, BackupError> {
-        Ok(!self.document_groups(store)?.is_empty())
+        Ok(!self.document_groups(store)?.is_empty() || !self.archived_documents(store)?.is_empty())
     }
 
-    /// Reads and checks all documents. `each` gets their records in order, in chunks that may split a record.
+    /// Reads and checks the documents that have changed since the backup. `each` gets the key and the record of each, which is
+    /// empty after a deletion.
+    ///
+    /// # Errors
+    /// The first error of `each`, or the store is corrupt or fails.
+    pub fn read_changed_documents(
+        &self,
+        store: &Store,
+        each: &mut dyn FnMut(&str, &[u8]) -> Result<(), BackupError>,
+    ) -> Result<(), BackupError> {
+        self.archived_documents(store)?
+            .iter()
+            .try_for_each(|(key, object)| each(key, &store.require(object)?))
+    }
+
+    /// Reads and checks the documents of the backup. `each` gets their records in order, in chunks that may split a record.
     ///
     /// # Errors
     /// The first error of `each`, or the store is corrupt or fails.

@@ -3,6 +3,8 @@
 use thiserror::Error;
 use tidemill_core::{Cause, ContextError};
 
+const UNREADABLE: &str = "it cannot be read";
+
 /// Why a backup operation failed.
 #[derive(Debug, Error)]
 pub enum BackupError {
@@ -53,6 +55,15 @@ impl BackupError {
 
     pub(crate) fn corrupt(object: &str, what: impl Into<String>) -> Self {
         Self::Corrupt { object: object.to_owned(), what: what.into() }
+    }
+
+    pub(crate) fn unreadable(object: &str, cause: &dyn std::fmt::Display) -> Self {
+        Self::corrupt(object, format!("{UNREADABLE}: {cause}"))
+    }
+
+    /// Whether an object may be intact, although the store does not return it.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Corrupt { what, .. } if what.starts_with(UNREADABLE))
     }
 
     /// Splits the result of reading one object. The outer error is a failure of the store; the inner one concerns only

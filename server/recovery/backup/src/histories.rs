@@ -68,6 +68,16 @@ impl History {
         Ok(Archive::read_marks(store, self.log_id)?.latest_mark_ms().unwrap_or(0).max(self.newest_ms))
     }
 
+    /// Whether `active_ms` is after the restore of a child.
+    pub(crate) fn has_outlived(&self, child: u64, active_ms: i64) -> bool {
+        self.children
+            .iter()
+            .filter(|(id, _)| *id == child)
+            .map(|(_, ms)| *ms)
+            .max()
+            .is_some_and(|ms| ms < active_ms)
+    }
+
     /// Releases up to 0.3 recorded no ancestors, and the earliest ones no ID.
     fn may_descend_from(&self, other: &Self) -> bool {
         let is_ancestor = |young: &Self, old: &Self| young.lineage.ancestors.contains(&old.log_id);

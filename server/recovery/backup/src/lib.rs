@@ -23,6 +23,8 @@
 //!          chunks/AB/AB12...         snapshot rows and log entries, named by the hash of their content
 //!          chunks/AB/AB12....corrupt the flag of a chunk that has failed verification (inventory.rs)
 //!          log/...                   the archived log (archive/mod.rs)
+//!          documents/...             the documents that have changed since a backup (archive/documents.rs)
+//!          write-once, versions/...  only in a bucket that replaces no object (store/versions.rs)
 //! ```
 //!
 //! A backup is valid once its `complete` object exists. All backups share the chunks, so only new data is uploaded.
@@ -61,8 +63,8 @@ mod upload;
 mod verify;
 
 pub use archive::{
-    ARCHIVE_INTERVAL, ArchiveGaps, Archived, DivergenceCheck, LogStream, Mark, StoreContents, load_marks,
-    log_archiver, read_archived_records, save_marks,
+    ARCHIVE_INTERVAL, ArchiveGaps, Archived, DivergenceCheck, DocumentChange, DocumentSource, LogStream,
+    Mark, StoreContents, load_marks, log_archiver, read_archived_records, save_marks,
 };
 pub use copies::{has_named_restore, join_copy, record_named_restore, restore_token};
 pub use creation::{Completed, Creation, EarlierBackup, read_metadata, write_manifest};

@@ -64,8 +64,11 @@ pub(crate) fn current(store: &Store) -> Result<Option<Holder>, BackupError> {
 fn age_ms(store: &Store) -> Result<Option<i64>, BackupError> {
     let Some(lock) = store.find(NAME)? else { return Ok(None) };
     // Clocks of different machines are not comparable, so write an object to read the store's own clock.
-    store.put(CLOCK, b"")?;
-    let now = store.find(CLOCK)?.map_or(lock.changed_ms, |clock| clock.changed_ms);
+    let now = match store.put(CLOCK, b"") {
+        Ok(_) => store.find(CLOCK)?.map_or(lock.changed_ms, |clock| clock.changed_ms),
+        // A process that may only read cannot take the lock either.
+        Err(_) => tidemill_core::time::Clock::system().wall().ms(),
+    };
     Ok(Some(now - lock.changed_ms))
 }
 

@@ -175,6 +175,13 @@ impl RestorePoint {
                 Err(error) => warnings.push(format!("backup {id} is ignored: {error}")),
             }
         }
+        // Unlike corruption, this may be temporary, so it is no reason to return to an earlier state.
+        let mut faults =
+            archives.0.values_mut().flat_map(|it| it.corrupt_marks.extract_if(.., |it| it.is_unreadable()));
+        if let Some(error) = faults.next() {
+            return Err(error);
+        }
+        drop(faults);
         let corrupt_marks = archives.0.values().flat_map(|archive| &archive.corrupt_marks);
         warnings
             .extend(corrupt_marks.map(|error| format!("the archived log may appear to end early: {error}")));

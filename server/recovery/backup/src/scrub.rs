@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use tidemill_core::ids::PartitionId;
 
-use crate::archive::{Piece, decode};
+use crate::archive::{ArchivedDocument, Piece, decode, list_documents};
 use crate::content::check_chunk;
 use crate::inventory::{Inventory, chunks_of, clear_flag, name_hash, set_flag, unless_deleted};
 use crate::manifest::{Chunk, Complete, Order};
@@ -62,6 +62,7 @@ struct Inspection {
 enum Content<'a> {
     Chunk(&'a Chunk),
     Piece(&'a Piece),
+    Document(&'a ArchivedDocument),
 }
 
 impl Content<'_> {
@@ -69,6 +70,7 @@ impl Content<'_> {
         match self {
             Self::Chunk(chunk) => chunk.object(),
             Self::Piece(piece) => piece.object(),
+            Self::Document(document) => document.object.clone(),
         }
     }
 
@@ -78,6 +80,7 @@ impl Content<'_> {
         match self {
             Self::Chunk(chunk) => check_chunk(store, chunk, &bytes),
             Self::Piece(piece) => decode(piece, &bytes).map(drop),
+            Self::Document(_) => Ok(()),
         }
     }
 }
@@ -92,6 +95,8 @@ pub struct Scrubber {
     verified: HashMap<u64, ((u64, i64), u64)>,
     /// The cost of earlier rounds beyond their budget. It never delays new or changed objects.
     debt: u64,
+    /// The backup whose objects the last round has read.
+    sampled: Option<(BackupId, Order)>,
     /// The first missing entry of each partition in the last round.
     gaps: Vec<(PartitionId, u64)>,
 }
@@ -121,7 +126,14 @@ impl Scrubber {
             Some(inspection) => inspection,
             None => self.inspect(store, *id, complete)?,
         };
-        let has_changed_flags = reads_content && self.verify_some(store, stored, complete, &inspection)?;
+        let documents =
+            list_documents(store, complete.cluster_id, complete.needs_log_after(PartitionId::CATALOG))?;
+        let has_changed_flags =
+            reads_content && self.verify_some(store, stored, complete, (&inspection, &documents))?;
+        let (documents, inventory) = &documents;
+        let lost_document = documents.iter().find(|it| !inventory.has(&it.object));
+        let lost_document =
+            lost_document.map(|it| format!("the archived document {} has failed verification", it.object));
         if has_changed_flags {
             inspection = self.inspect(store, *id, complete)?;
         }
@@ -136,7 +148,7 @@ impl Scrubber {
             gaps.iter().find(|(partition, entries)| earlier.contains(&(*partition, *entries.start())));
         Ok(Findings {
             backup,
-            log: confirmed.map(|(partition, entries)| gap_text(*partition, entries)),
+            log: confirmed.map(|(partition, entries)| gap_text(*partition, entries)).or(lost_document),
             needs_confirmation: has_changed_flags || (earlier.is_empty() && !gaps.is_empty()),
         })
     }
@@ -160,13 +172,14 @@ impl Scrubber {
         store: &Store,
         stored: &StoreContents,
         complete: &Complete,
-        inspection: &Inspection,
+        (inspection, (documents, of_documents)): (&Inspection, &(Vec<ArchivedDocument>, Inventory)),
     ) -> Result<bool, BackupError> {
         let chunks = inspection.chunks.iter().map(|chunk| (Content::Chunk(chunk), &inspection.inventory));
         let archive = &stored.archive;
         let pieces = archive.pieces_after(complete).map(|piece| (Content::Piece(piece), &archive.inventory));
         let mut needed = HashMap::new();
-        for (content, inventory) in chunks.chain(pieces) {
+        let documents = documents.iter().map(|document| (Content::Document(document), of_documents));
+        for (content, inventory) in chunks.chain(pieces).chain(documents) {
             let name = content.name();
             if let Some(version) = inventory.version(&name) {
                 needed.insert(name_hash(&name), (content, version, inventory.is_flagged(&name)));
@@ -179,21 +192,33 @@ impl Scrubber {
         };
         let mut queue: Vec<(bool, u64, u64)> = needed.iter().map(priority).collect();
         queue.sort_unstable();
+        // The debt of a large object can last for many rounds. A new backup relies on the older objects at once.
+        if self.sampled.replace(inspection.backup) != Some(inspection.backup) {
+            self.debt = 0;
+        }
 
-        let (mut spent, mut has_changed_flags) = (0, false);
+        let (mut spent, mut has_changed_flags, mut is_suspicious) = (0, false, false);
         for (is_repeated, _, hash) in queue {
-            if spent + if is_repeated { self.debt } else { 0 } >= self.rate.bytes {
+            let is_slow = is_repeated && !is_suspicious;
+            if spent + if is_slow { self.debt } else { 0 } >= self.rate.bytes {
                 break;
             }
             let (content, version, is_flagged) = needed[&hash];
-            spent += version.0.max(self.rate.object_bytes_min)
-                * if is_repeated { self.rate.repeat_factor } else { 1 };
             // A second read rules out a fault in transit.
             let result = content.verify(store).or_else(|error| match error {
                 BackupError::Store { .. } => Err(error),
+                _ if error.is_unreadable() => Err(error),
                 _ => content.verify(store),
             });
             let result = BackupError::of_object(result)?;
+            let is_unreadable = result.as_ref().is_err_and(BackupError::is_unreadable);
+            // What has made one object unreadable, such as a lifecycle rule, usually affects others of its age.
+            if is_unreadable && !is_flagged && is_slow {
+                self.verified.retain(|_, (_, round)| *round == self.round);
+                (spent, self.debt, is_suspicious) = (0, 0, true);
+            }
+            let bytes = if is_unreadable { 0 } else { version.0 }.max(self.rate.object_bytes_min);
+            spent += bytes * if is_slow && !is_suspicious { self.rate.repeat_factor } else { 1 };
             match &result {
                 Err(error) if !is_flagged => set_flag(store, &content.name(), error)?,
                 Ok(()) if is_flagged => clear_flag(store, &content.name())?,

@@ -1,6 +1,9 @@
 //! The backup store: checksummed and optionally encrypted objects in a directory or a bucket.
 
+mod versions;
+
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -33,6 +36,8 @@ pub struct Store {
     key: Option<Key>,
     name: String,
     cache: Option<Arc<Cache>>,
+    /// See [`versions`].
+    is_write_once: AtomicBool,
 }
 
 impl Store {
@@ -46,9 +51,11 @@ impl Store {
             Objects::open(location, OPTIONS).and_then(|objects| objects.or_legacy_prefix(location, MARKER));
         let objects = objects
             .map_err(|error| BackupError::Store { store: name.clone(), message: ContextError::of(error) })?;
-        let store = Self { objects, key: key.cloned(), name, cache: None };
+        let store =
+            Self { objects, key: key.cloned(), name, cache: None, is_write_once: AtomicBool::new(false) };
         if let Some(marker) = store.marker()? {
             store.check(&marker)?;
+            store.read_write_mode()?;
         }
         Ok(store)
     }
@@ -126,6 +133,7 @@ impl Store {
 
     /// Fails unless a broker has written to this store with the same key.
     pub(crate) fn require_prepared(&self) -> Result<(), BackupError> {
+        self.read_write_mode()?;
         let message =
             "it is empty or does not exist; check the URL, and create a backup on the primary".into();
         self.check(&self.marker()?.ok_or_else(|| BackupError::Store { store: self.name.clone(), message })?)
@@ -149,14 +157,22 @@ impl Store {
         }
     }
 
-    /// Reads an object in its stored form.
+    /// Reads an object in its stored form. One that fails twice while the store works counts as corrupt: a disk may have a bad
+    /// block, or a lifecycle rule may have archived it.
     pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
-        Ok(self.objects.read(name).map_err(|error| self.failed(error))?.map(Vec::from))
-    }
-
-    /// Writes an object that is already in its stored form.
-    pub(crate) fn overwrite(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        self.objects.overwrite(name, bytes.into()).map_err(|error| self.failed(error))
+        let current = self.current_name(name)?;
+        let bytes = self.objects.read(&current).or_else(|error| {
+            let is_store_working =
+                || name != MARKER && self.objects.read(MARKER).is_ok_and(|it| it.is_some());
+            if !is_store_working() {
+                return Err(self.failed(error));
+            }
+            self.objects.read(&current).map_err(|error| match is_store_working() {
+                true => BackupError::unreadable(name, &error),
+                false => self.failed(error),
+            })
+        });
+        Ok(bytes?.map(Vec::from))
     }
 
     fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, BackupError> {
@@ -187,7 +203,7 @@ impl Store {
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<Option<Listed>, BackupError> {
-        self.objects.find(name).map_err(|error| self.failed(error))
+        self.objects.find(&self.current_name(name)?).map_err(|error| self.failed(error))
     }
 
     /// All objects below a directory.
@@ -201,6 +217,11 @@ impl Store {
     }
 
     pub(crate) fn remove(&self, name: &str) -> Result<(), BackupError> {
+        if self.has_versions(name) {
+            return Err(
+                self.not_removed(ObjectError::Failed("the store has refused to replace objects".into()))
+            );
+        }
         self.objects.remove(name).map_err(|error| self.not_removed(error))
     }
 

@@ -86,6 +86,7 @@ pub fn verify(
         first_gap = first_gap.or(find_gap(store, archive, identity, end, &later, progress)?);
     }
     restore_point.read_documents(store, &mut |_| Ok(()), progress)?;
+    restore_point.read_changed_documents(store, &mut |_, _| Ok(()))?;
     if let Some(gap) = first_gap {
         let usable = log_to_ms
             .map_or("only to the time when it was taken".to_owned(), |ms| format!("up to {}", time_text(ms)));

@@ -1,6 +1,6 @@
 //! Starts backups without an operator.
 //!
-//! Besides the schedule, a backup is needed whenever the archived log has none to continue: after a gap, and after a
+//! Besides the schedule, a backup is needed whenever the archived log has none to continue: at first, after a gap, and after a
 //! restore or forced recovery. The backups of the original cluster do not qualify then, because the recovered cluster
 //! has other chain values. Without a backup of its own it would archive nothing, and the next restore would silently
 //! return to the state before the first one.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_backup::limits::CLOCK_ERROR_MS_MIN;
-use tidemill_backup::{ArchiveGaps, BackupId, LogStream, StoreContents};
+use tidemill_backup::{ArchiveGaps, BackupError, BackupId, LogStream, Store, StoreContents};
 use tidemill_cluster::ClusterView;
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
@@ -30,6 +30,9 @@ const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(900);
 
 /// The archiver needs this long to notice that a new backup has closed its gap.
 const GAP_SETTLE_MS: i64 = 3 * tidemill_backup::ARCHIVE_INTERVAL.as_millis() as i64;
+
+/// A running cluster writes to its store at least this often.
+const ORIGINAL_SILENCE_MS: i64 = 2 * tidemill_backup::ARCHIVE_INTERVAL.as_millis() as i64;
 
 /// The backups that are still to be made.
 struct Schedule {
@@ -67,8 +70,8 @@ impl Schedule {
         let settings = self.view.settings();
         if self.has_gap(now_ms) {
             Some("a backup, because the archived log has a gap")
-        } else if self.may_lack_base && settings.current().backup_log {
-            Some("the first backup after a restore, so that the log can be archived")
+        } else if (self.may_lack_base || self.newest_ms == 0) && settings.current().backup_log {
+            Some("the first backup, so that the log can be archived")
         } else if is_future(self.newest_ms, now_ms) && settings.current().backup_log {
             Some("a backup, because the newest one is dated in the future")
         } else {
@@ -135,6 +138,19 @@ impl Coordinator {
             && self.view.map().partitions().all(|id| leaders.contains_key(&id))
     }
 
+    /// For a copy without backups in the store of its original: see [`StoreContents::parent_activity`].
+    pub(super) fn activity_of_original(
+        &self,
+        store: &Store,
+        stored: &StoreContents,
+    ) -> Result<Option<(bool, i64)>, BackupError> {
+        if self.view.is_copy() && !stored.has_base() {
+            stored.parent_activity(store, &self.lineage())
+        } else {
+            Ok(None)
+        }
+    }
+
     /// Starts a backup if one is needed, and returns whether it did. A later check shows whether it has succeeded.
     fn start_needed(self: &Arc<Self>, schedule: &mut Schedule) -> Result<bool, Refused> {
         let now_ms = self.local.clock.wall().ms();
@@ -154,7 +170,14 @@ impl Coordinator {
         if !is_needed || !is_responsible || !self.may_coordinate() || self.monitor.is_store_lost() {
             return Ok(false);
         }
-        let stored = StoreContents::read(&*self.local.open_store()?, self.view.cluster_id())?;
+        let store = self.local.open_store()?;
+        let stored = StoreContents::read(&store, self.view.cluster_id())?;
+        // A backup of a copy would fork the history of an original that is still running.
+        if let Some((has_continued, active_ms)) = self.activity_of_original(&store, &stored)?
+            && (has_continued || (0..ORIGINAL_SILENCE_MS).contains(&(now_ms - active_ms)))
+        {
+            return Ok(false);
+        }
         if let Some(journal) = (self.local.journals)(PartitionId::CATALOG).filter(|_| leads) {
             schedule.may_lack_base &=
                 LogStream::resume(&journal, PartitionId::CATALOG, &stored, false).is_none();

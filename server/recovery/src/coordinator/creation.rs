@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const UNRESPONSIVE_NS_MAX: u64 = 60_000_000_000;
 /// How long a client waits for the backup to start.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a requested backup waits for the one that a restored cluster makes by itself.
+/// How long a requested backup waits for one that is in progress.
 const BUSY_NS_MAX: u64 = 10_000_000_000;
 
 /// Why a backup request failed.
@@ -211,10 +211,8 @@ impl Coordinator {
         let until_ns = clock.monotonic_ns() + BUSY_NS_MAX;
         loop {
             match self.try_start(id) {
-                // An operator cannot foresee when the cluster makes its own first backup.
-                Err(Refused::Busy(_))
-                    if is_recovered(&self.view) == Some(true) && clock.monotonic_ns() < until_ns =>
-                {
+                // An operator cannot foresee when the cluster makes a backup by itself.
+                Err(Refused::Busy(_)) if clock.monotonic_ns() < until_ns => {
                     std::thread::sleep(POLL_INTERVAL);
                 }
                 started => return started,

@@ -120,6 +120,8 @@ struct Watch {
     refresh_ns: u64,
     /// The earliest time at which the content of objects is verified again, monotonic ns.
     scrub_ns: u64,
+    /// The newest backup at the last read.
+    newest: Option<BackupId>,
     /// Whether the catalog was confirmed at the last read, and whether it said that the cluster has used the store.
     catalog: (bool, bool),
     scrubber: Scrubber,
@@ -202,7 +204,14 @@ impl Coordinator {
             watch.other_writers.note_copy(now_ns);
         }
         let other_writer = watch.other_writers.observe(stored.other_writers(&store)?, now_ns);
-        let reads_content = leads && stored.has_base() && now_ns >= watch.scrub_ns;
+        if self.activity_of_original(&store, &stored)?.is_some_and(|(has_continued, _)| has_continued) {
+            return Err(BackupError::Unusable(format!(
+                "this restored cluster makes no backups, because its original has written to {store} since the restore; give it \
+                 another --backup-store, or stop the original and run `tidemill cluster replace-original`"
+            )));
+        }
+        let is_new = std::mem::replace(&mut watch.newest, stored.newest()) != stored.newest();
+        let reads_content = leads && stored.has_base() && (is_new || now_ns >= watch.scrub_ns);
         if reads_content || !stored.has_base() {
             watch.scrub_ns = now_ns + REFRESH_NS;
         }
@@ -216,8 +225,6 @@ impl Coordinator {
     fn refresh(&self, watch: &mut Watch, now: Now) {
         let (archives_log, now_ms) = (self.view.settings().current().backup_log, now.wall.ms());
         watch.archiving_ms = if archives_log { watch.archiving_ms.min(now_ms) } else { i64::MAX };
-        // Otherwise only commands use the store, and they report its errors themselves.
-        let is_automatic = archives_log || self.view.settings().current().backup_interval_seconds > 0;
         let (problem, gap) = match self.read_store(watch, now.monotonic_ns) {
             Ok((stored, Findings { backup: fault, log: gap, .. }, other_writer)) => {
                 watch.read_ns = Some(now.monotonic_ns);
@@ -251,7 +258,7 @@ impl Coordinator {
                 *locked(&self.monitor.recoverability) = Recoverability { restorable_ms: None, ..known };
                 let text =
                     if is_unusable { error.to_string() } else { format!("cannot read the backups: {error}") };
-                ((is_automatic || is_lost).then_some(text), None)
+                (Some(text), None)
             }
         };
         self.view.problems().set(Problem::Backups, problem);

@@ -74,6 +74,9 @@ impl Reconciler {
         let stored =
             record.settings.clone().unwrap_or(SettingsRecord { inherited, ..SettingsRecord::default() });
         settings.restore(&stored, bootstrap.has_peers, knowledge);
+        if record.candidate.is_none() && self.placement.level() < Level::LATEST {
+            settings.keep_earlier_retention();
+        }
         self.choose_tenant_fallback();
         let own = settings.own();
         let differs = |(name, value): &(&String, &String)| own.get(*name).is_some_and(|own| own != *value);
@@ -114,6 +117,10 @@ impl Reconciler {
         environment: &mut impl Environment,
     ) -> Result<(), ShardError> {
         let has_store = self.view.catalog().is_confirmed();
+        // A broker with a new disk must know that it belongs to a copy before its settings stop being pending.
+        if let Some(lineage) = self.committed_lineage(metadata).filter(|it| has_store && it.is_copy()) {
+            self.view.set_lineage(lineage);
+        }
         self.inherit_settings(environment);
         if !has_store {
             return Ok(());
@@ -154,9 +161,7 @@ impl Reconciler {
             }
             None => self.stored_lineage(),
         };
-        let put = |it: Lineage| {
-            metadata.put_command(LINEAGE_ENTRY, &serde_json::to_string(&it).expect("plain data"))
-        };
+        let put = |it: Lineage| metadata.put_command(LINEAGE_ENTRY, &it.json());
         let settings = || self.view.register_settings(metadata).filter(|_| self.bootstrap.has_peers);
         // The settings of a standalone broker can be inherited only through a backup.
         let has_backups = || self.view.settings().own().get("backup-store").is_some_and(|it| it == "set");

@@ -95,7 +95,7 @@ impl Backups {
                 let (store, clock) = (Arc::clone(&self.store), &process.clock);
                 let setup = log_archiver(
                     (process.view.clone(), Default::default()),
-                    Box::new(move || Ok(Arc::clone(&store))),
+                    (Box::new(move || Ok(Arc::clone(&store))), None),
                     (ARCHIVE_INTERVAL, u64::MAX),
                     (clock.clone(), &Registry::default()),
                 );

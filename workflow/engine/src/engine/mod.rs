@@ -354,6 +354,8 @@ impl Engine {
         self.keys = KeyGenerator::new(self.config.partition_id, counters.key, now_ms);
         if counters.key == 0 && self.config.is_restored {
             self.keys.skip_lost();
+        } else if let Some(time_ms) = self.config.restarted_ms {
+            self.keys.skip_until(time_ms);
         }
         self.wall_clock_ms = now_ms.max(counters.timestamp);
         let shown = self.state.shown_time();

@@ -93,6 +93,10 @@ impl PendingRequests {
         if self.topics.topic_directory.is_complete() { Ok(()) } else { Err(unknown_catalog()) }
     }
 
+    pub(crate) fn is_copy(&self) -> bool {
+        self.config.topics.is_copy()
+    }
+
     pub(crate) fn settings(&self) -> &tidemill_cluster::SharedSettings {
         self.config.topics.settings()
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::Json;
+use axum::extract::State;
 use tidemill_api::operations::{TopicDeletion, TopicList, TopicSummary};
 use tidemill_cluster::{DEFAULT_TOPIC, Policy, Topic};
 use tidemill_core::ids::PartitionId;
@@ -15,7 +16,9 @@ use tidemill_dispatch::{
     ApiError, CallOptions, ErrorCode, RequestContext, call, global_listeners, query, thread_local, topics,
 };
 
+use crate::blocking::Work;
 use crate::extract::Caller;
+use crate::state::AppState;
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
 use tidemill_record::query::response::Contents;
 use tidemill_record::query::{CountContents, GetDigest};
@@ -115,8 +118,12 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult<Js
     Ok(Json(describe(&topics::named(&context.principal, name).unwrap_or(topic))))
 }
 
-/// Without `force`, the topic must have no running instances and no buffered messages.
-async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult<Json<TopicDeletion>> {
+/// Without `force`, the topic must have no running instances and no buffered messages. Sinks must have its records.
+async fn delete(
+    State(state): AppState,
+    Caller(principal): Caller,
+    params: QueryParams,
+) -> HttpResult<Json<TopicDeletion>> {
     // A misspelled dry run must not delete anything.
     if let Some(unknown) = params.names().find(|name| !["name", "dry_run", "force"].contains(name)) {
         return Err(HttpResponse::error(
@@ -148,6 +155,10 @@ async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult<Js
     }
     let (running_instances, buffered_messages) = contents.ok().unzip();
     if !is_dry_run {
+        let (check, deleted) = (state.backends.check_exported.clone(), topic.clone());
+        if let Err(reason) = state.helpers.run(Work::Admin, move || check(&deleted, is_forced)).await? {
+            return refuse(&reason);
+        }
         call(DeleteTopic(topic.clone()), &RequestContext { principal, options: CallOptions::default() })
             .await?;
         let deadline_ms = thread_local::now_ms() + READY_TIMEOUT_MS;

@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use tidemill_dispatch::commands::ActivateJobs;
 use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::job_headers_text;
-use tidemill_dispatch::{CollectedJobs, JobPoll};
+use tidemill_dispatch::{ApiError, CollectedJobs, ErrorCode, JobPoll};
 use tidemill_record::value::JobValue;
 use tokio::time::{Sleep, sleep};
 use utoipa::ToSchema;
@@ -225,8 +225,10 @@ pub(super) async fn activate(
     Context(context): Context,
     Body(request): Body<ActivationRequest>,
 ) -> ApiResult<EncodedJobs> {
-    // The built-in connector keeps several polls open, so it gains nothing by waiting for further partitions.
-    let wants_first_batch = request.worker.as_deref() == Some(tidemill_secrets::CONNECTOR_WORKER);
+    let is_connector = request.worker.as_deref() == Some(tidemill_secrets::CONNECTOR_WORKER);
+    if is_connector && tidemill_dispatch::topics::is_copy() {
+        return Err(ApiError::new(ErrorCode::Unavailable, tidemill_cluster::COPY_NOTICE).into());
+    }
     let request = request.message()?;
     // The first jobs must not time out behind a slow partition. Its jobs are yielded if they come later.
     let (patience, mut deadline) =
@@ -253,7 +255,8 @@ pub(super) async fn activate(
                 serde_json::Serializer::with_formatter(&mut json, DocumentFormatter(&mut scratch));
             job?.serialize(&mut serializer).expect("jobs are plain data");
         }
-        if wants_first_batch || json.len() >= RESPONSE_BYTES_ENOUGH {
+        // The built-in connector keeps several polls open, so it gains nothing by waiting for further partitions.
+        if is_connector || json.len() >= RESPONSE_BYTES_ENOUGH {
             poll.stop_requesting();
         }
     }

@@ -25,7 +25,9 @@ export function cell(value: Json, separator: string): string {
   // Where the comma is the decimal mark, a spreadsheet would read 1.5 as a date.
   if (typeof value !== "string" && separator === ";" && /^-?\d/.test(plain)) return plain.replace(".", ",");
   const isFormula = typeof value === "string" && /^[=+\-@\t\r]/.test(plain) && Number.isNaN(Number(plain));
-  const shown = isFormula ? `'${plain}` : plain;
+  // As a number, a text would lose its leading zeros, its plus sign or its digits after the fifteenth.
+  const isAltered = typeof value === "string" && /^(0\d+|\+[\d.]+|-?\d{16,})$/.test(plain);
+  const shown = isFormula || isAltered ? `'${plain}` : plain;
   return /["\r\n]/.test(shown) || shown.includes(separator) ? `"${shown.replaceAll('"', '""')}"` : shown;
 }
 

@@ -5,6 +5,7 @@ import { signal } from "@preact/signals";
 import type { Api } from "../api/types";
 import { type Call, type Json, ask } from "../api";
 import { type Named, withNames } from "../diagram/names";
+import { text } from "../text";
 
 export type Batch = Api["BatchOperationResponse"];
 export type Progress = Pick<Batch, "batchOperationType" | "state" | "isTrying" | "suspensionReason" | (keyof Batch & `${string}Count`)>;
@@ -74,6 +75,7 @@ export async function prepareBatches(calls: Call[]): Promise<Prepared> {
   };
   try {
     for (const call of calls) parts.push(await ask({ ...call, body: { ...(call.body as Body), planOnly: true } }));
+    if (parts.some((it) => it.incompletePartitions?.length)) throw new Error(text.batches.lagging);
   } catch (error) {
     discard();
     throw error;

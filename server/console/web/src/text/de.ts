@@ -537,6 +537,7 @@ export const german = ({ number, count }: Words): Text => ({
   spans: { label: "Zeitraum", hour: "Letzte Stunde", day: "Letzte 24 Stunden", week: "Letzte 7 Tage", all: "Gesamt" },
   batches: {
     empty: "Noch keine Sammelaktionen",
+    lagging: "Die Historie ist im Rückstand, daher würden die neuesten Einträge fehlen. Versuchen Sie es gleich noch einmal.",
     emptyHint: "Eine Sammelaktion erscheint hier, wenn Sie mehrere Instanzen auf einmal wiederholen, abbrechen oder migrieren.",
     action: "Aktion",
     types: {

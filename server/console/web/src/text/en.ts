@@ -538,6 +538,7 @@ export const english = ({ number, count }: Words) => ({
   spans: { label: "Period", hour: "Last hour", day: "Last 24 hours", week: "Last 7 days", all: "All time" },
   batches: {
     empty: "No batch operations yet",
+    lagging: "The history is behind, so the newest items would be left out. Try again in a moment.",
     emptyHint: "A batch operation appears here when you retry, cancel or migrate several instances at once.",
     action: "Operation",
     types: {

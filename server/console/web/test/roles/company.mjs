@@ -114,7 +114,8 @@ export async function exported(name) {
 export function readCsv(input, separator = ",") {
   const script = `import csv, json
 head, *rows = csv.reader(open(0, encoding="utf-8-sig", newline=""), delimiter="${separator}", strict=True)
-print(json.dumps([dict(zip(head, row, strict=True)) for row in rows]))`;
+key = lambda cell: cell[1:] if cell[:1] == "'" and cell[1:].isdigit() else cell
+print(json.dumps([dict(zip(head, map(key, row), strict=True)) for row in rows]))`;
   const { status, stdout, stderr } = spawnSync("python3", ["-c", script], { input });
   assert.equal(status, 0, String(stderr));
   return JSON.parse(stdout);

@@ -76,7 +76,8 @@ impl DeadLetterStore {
     pub fn counts(&self, broker: BrokerId) -> Vec<LetterCount> {
         let mut cache = locked(&self.counts.0);
         let (known, mut sums) = (std::mem::take(&mut *cache), BTreeMap::<_, u64>::new());
-        for (sink, file) in self.all_files().unwrap_or_default() {
+        let files = self.all_files().unwrap_or_default().into_iter();
+        for (sink, file) in files.filter(|(name, _)| super::copies::parse_name(name).is_none()) {
             if let Ok(counted) = count(&file, known.get(&file.path).copied()) {
                 *sums.entry((sink, file.partition)).or_default() += counted.count;
                 cache.insert(file.path, counted);

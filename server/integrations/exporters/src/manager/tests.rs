@@ -27,7 +27,6 @@ fn start(broker: u32, directory: PathBuf) -> (Arc<Exporters>, PeerRpcPort) {
         configured: BTreeMap::new(),
         allowed_directories: Vec::new(),
         history: None,
-        is_promoted: false,
         metadata: MetadataWriter::new(Arc::clone(&view), commit, clock.clone()),
         log_bytes: 0,
         metrics: Registry::default(),

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_cluster::Lineage;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::size::{ByteCount, Size};
 use tidemill_journal::ReadError;
@@ -25,6 +26,8 @@ use crate::rejections::{Rejection, WriteError};
 
 /// By default, a twentieth of the file system stays free, but at most this many bytes.
 const FREE_BYTES_DEFAULT_MAX: u64 = 4 << 30;
+/// The file with the cluster that uses the directory.
+const OWNER: &str = ".tidemill-cluster";
 const SCAN_BYTES: u64 = 64 << 10;
 
 #[derive(Clone, Deserialize)]
@@ -57,6 +60,25 @@ impl Files {
         Failure::new(format_args!("cannot write to {}", self.path.display()), error)
     }
 
+    /// Reserves the directory for this cluster and its relatives. Positions identify records only within a cluster, and
+    /// `keep-files` would delete the files of the other one.
+    fn claim(&self, lineage: &Lineage) -> io::Result<()> {
+        let path = self.path.join(OWNER);
+        fs::create_dir_all(&self.path)?;
+        let mut file = File::options().read(true).append(true).create(true).open(&path)?;
+        file.lock()?;
+        let owner = io::read_to_string(&file)?;
+        if owner.is_empty() {
+            return file.write_all(lineage.json().as_bytes()).and_then(|()| file.sync_all());
+        }
+        lineage.check_owner(&owner).map_err(|reason| {
+            io::Error::other(format!(
+                "it {reason}; set another path, or move its files and delete {}",
+                path.display()
+            ))
+        })
+    }
+
     /// The files may share a disk with the broker's log, which must not be starved.
     fn check_space(&self) -> io::Result<()> {
         let disk = rustix::fs::statvfs(&self.path)?;
@@ -80,6 +102,7 @@ impl Target for Files {
     }
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
+        self.claim(&context.lineage).map_err(|error| self.failure(error))?;
         let appender = Appender::open(self, context.partition, context.stream_id)
             .map_err(|error| self.failure(error))?;
         appender.check_log(&context)?;

@@ -18,6 +18,8 @@ use crate::tables::{DecisionInstance, Instance, table_number};
 
 /// The segments and the large instances that one step removes.
 const REMOVED_MAX: (usize, usize) = (64, 1);
+/// The hourly counters outlive the instances that the size limit removes, up to this age.
+const COUNTED_DAYS_MIN: i64 = 30;
 
 impl History {
     /// The time from which ages are measured. Neither a test that moves the controlled clock ahead nor a wrong system clock
@@ -119,7 +121,8 @@ impl Store {
             self.write()?;
         }
         if self.folded_day.replace(now_ms / DAY_MS) != Some(now_ms / DAY_MS) {
-            Counts::fold(&self.running, oldest_ms)?;
+            let expired_ms = self.marks.expired_until.min(now_ms - COUNTED_DAYS_MIN * DAY_MS);
+            Counts::fold(&self.running, oldest_ms.max(expired_ms))?;
             self.remove_day_files().map_err(io_error)?;
         }
         Ok(())

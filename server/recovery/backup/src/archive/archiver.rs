@@ -23,6 +23,8 @@ use tidemill_sinks::{
     Duty, Failure, JournalSink, OnLag, OpenSink, Setup, Sink, SinkPosition, position_after,
 };
 
+use super::DocumentSource;
+use super::documents::DocumentStream;
 use crate::limits::ARCHIVE_LOG_BYTES_MAX;
 use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_marks, save_marks};
 
@@ -30,10 +32,6 @@ use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_m
 pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum age of a listing of the store, and the longest pause after a failure, in milliseconds.
 const REFRESH_MS: u64 = 60_000;
-/// The lack of a backup is logged when it has lasted this long, in milliseconds.
-const NO_BASE_WARNING_MS: i64 = 4000;
-const NO_BASE: &str =
-    "no log is archived, because the store has no backup of this cluster; run `tidemill backup create`";
 const GAP: &str = "the log since the last backup is no longer available, so point-in-time restore is not possible until the \
     next backup, which starts automatically";
 /// The number of rounds for which a leader waits for other replicas to close a gap.
@@ -64,7 +62,7 @@ impl ArchiveGaps {
 /// Returns the sink. Up to `log_bytes` of each partition's log are retained while the store is unavailable.
 pub fn log_archiver(
     (view, gaps): (Arc<ClusterView>, ArchiveGaps),
-    open_store: Box<OpenStore>,
+    (open_store, documents): (Box<OpenStore>, Option<Arc<dyn DocumentSource>>),
     (interval, log_bytes): (Duration, u64),
     (clock, registry): (Clock, &Registry),
 ) -> Setup {
@@ -72,7 +70,7 @@ pub fn log_archiver(
         If no log has been archived yet, the time since archiving started.";
     let lag = registry.gauge("tidemill_backup_log_lag_seconds", help, &[]);
     let (round_ms, partitions, session) = (interval.as_millis() as u64, Mutex::default(), Mutex::default());
-    let archiver = Archiver { view, gaps, open_store, clock, round_ms, lag, partitions, session };
+    let archiver = Archiver { view, gaps, open_store, documents, clock, round_ms, lag, partitions, session };
     let (sink, log_bytes) = (Arc::new(Opener(Arc::new(archiver))), log_bytes.min(ARCHIVE_LOG_BYTES_MAX));
     Setup { name: "backup-log".into(), sink, log_bytes, on_lag: OnLag::Skip, flush_after: interval }
 }
@@ -82,6 +80,7 @@ struct Archiver {
     view: Arc<ClusterView>,
     gaps: ArchiveGaps,
     open_store: Box<OpenStore>,
+    documents: Option<Arc<dyn DocumentSource>>,
     clock: Clock,
     round_ms: u64,
     lag: Gauge,
@@ -114,7 +113,6 @@ struct Session {
     /// The marks in the store, once they have been read. A mark outlives this broker's leadership, because after the
     /// deletion of an idle topic nothing else shows up to which time its log is complete.
     marks: Option<BTreeMap<PartitionId, Mark>>,
-    has_reported_no_base: bool,
 }
 
 struct Listing {
@@ -130,12 +128,11 @@ impl Archiver {
         self.clock.monotonic_ns() / 1_000_000 / self.round_ms + 1
     }
 
-    /// Updates the metric, and returns the lag in milliseconds.
-    fn report_lag(&self) -> i64 {
+    /// Updates the metric.
+    fn report_lag(&self) {
         let covered_ms = locked(&self.partitions).values().filter_map(|it| it.covered_ms).min();
         let lag_ms = covered_ms.map_or(0, |covered_ms| self.clock.wall().ms() - covered_ms).max(0);
         self.lag.set(lag_ms / 1000);
-        lag_ms
     }
 
     /// Runs `work` with a listing that is not older than `oldest_round`. After a failure, no partition makes requests
@@ -299,6 +296,7 @@ impl OpenSink for Opener {
             journal,
             position,
             stream,
+            documents: DocumentStream::default(),
             blocked,
             round,
             is_corrupt: false,
@@ -334,6 +332,7 @@ struct Upload {
     position: SinkPosition,
     /// `None` until the store has a backup or a piece that the journal continues.
     stream: Option<LogStream>,
+    documents: DocumentStream,
     /// Why the last round archived nothing.
     blocked: Option<String>,
     round: u64,
@@ -347,13 +346,12 @@ struct Upload {
 
 impl Upload {
     /// Archives the log up to entry `end`. If it cannot, the stream is dropped and `blocked` has the reason.
-    fn send(&mut self, session: &mut Session, listing: &Listing, end: u64) -> Result<(), BackupError> {
+    fn send(&mut self, listing: &Listing, end: u64) -> Result<(), BackupError> {
         let (stored, partition) = (&listing.stored, self.partition);
         let is_corrupt = std::mem::take(&mut self.is_corrupt);
         let stream = self.stream.take().filter(|_| stored.has_base());
         let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_corrupt));
-        let (has_gap, lacks_base) =
-            (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_creating);
+        let has_gap = stream.is_none() && stored.has_base();
         self.gap_round = has_gap.then(|| self.gap_round.unwrap_or(self.round));
         let has_replicas = self.archiver.view.map().members(partition).len() > 1;
         let may_close =
@@ -363,17 +361,12 @@ impl Upload {
         } else if self.archiver.gaps.confirm(partition, self.archiver.clock.wall().ms()) {
             tracing::warn!(partition = partition.get(), "{GAP}");
         }
-        session.has_reported_no_base &= lacks_base;
-        if lacks_base && !session.has_reported_no_base && self.archiver.report_lag() >= NO_BASE_WARNING_MS {
-            tracing::warn!("{NO_BASE}");
-            session.has_reported_no_base = true;
-        }
         self.blocked = None;
         let Some(mut stream) = stream else {
             if !stored.is_creating && !may_close {
                 self.position =
                     position_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
-                self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
+                self.blocked = has_gap.then(|| GAP.to_owned());
             }
             return Ok(());
         };
@@ -388,6 +381,20 @@ impl Upload {
         let sent = sent.and_then(|()| stream.compare_clock(&listing.store, self.archiver.clock.wall().ms()));
         self.stream = Some(stream);
         sent
+    }
+
+    /// On partition 1, archives the changes of documents. If the document store fails, `blocked` has the reason, and it returns
+    /// `false`.
+    fn send_documents(&mut self, listing: &Listing) -> Result<bool, BackupError> {
+        let source = self.archiver.documents.as_deref().filter(|_| self.partition == PartitionId::CATALOG);
+        let Some((source, (_, newest))) = source.zip(listing.stored.bases.first()) else { return Ok(true) };
+        match self.documents.send(source, (&listing.store, newest), || self.journal.committed_index()) {
+            Err(error) if error.is_local() => {
+                self.blocked = Some(format!("cannot archive the documents: {error}"))
+            }
+            sent => return sent.map(|()| true),
+        }
+        Ok(false)
     }
 }
 
@@ -414,10 +421,13 @@ impl JournalSink for Upload {
         archiver.with_listing(&mut session, (round, oldest_round), |session, listing| {
             // On a slow disk, the readable log ends before `committed`.
             let end = self.journal.readable_index();
-            self.send(session, listing, end)?;
+            self.send(listing, end)?;
+            let has_documents = self.send_documents(listing)?;
             let (current, earlier) = ((covered_ms, committed), self.unmarked);
-            let reached =
-                [Some(current), earlier].into_iter().flatten().find(|(ms, index)| *ms > 0 && *index <= end);
+            let reached = [Some(current), earlier]
+                .into_iter()
+                .flatten()
+                .find(|(ms, index)| has_documents && *ms > 0 && *index <= end);
             self.unmarked =
                 (committed > end).then(|| earlier.filter(|_| reached.is_none()).unwrap_or(current));
             if let Some(it) = locked(&archiver.partitions).get_mut(&self.partition) {

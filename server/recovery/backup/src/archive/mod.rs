@@ -21,6 +21,7 @@
 mod archiver;
 mod clock_error;
 mod divergence;
+mod documents;
 mod follow;
 mod piece;
 mod prune;
@@ -32,6 +33,8 @@ mod topic_change;
 pub use archiver::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
 pub(crate) use clock_error::ClockError;
 pub use divergence::DivergenceCheck;
+pub(crate) use documents::{ArchivedDocument, list_documents};
+pub use documents::{DocumentChange, DocumentSource};
 pub(crate) use follow::{Until, decode, follow};
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use super::Piece;
+use tidemill_core::ids::PartitionId;
+
+use super::{ArchivedDocument, Piece};
 use crate::completed::complete_backups;
 use crate::inventory::FLAG_SUFFIX;
 use crate::manifest::Complete;
@@ -31,6 +33,10 @@ pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
         backups.entry(complete.cluster_id).or_default().push(complete);
     }
     let is_unneeded = |name: &str| {
+        if let Some(document) = ArchivedDocument::of_object(name) {
+            let mut own = backups.get(&document.cluster_id).into_iter().flatten();
+            return own.all(|backup| document.index < backup.needs_log_after(PartitionId::CATALOG));
+        }
         let Some(piece) = Piece::of_object(name.trim_end_matches(FLAG_SUFFIX)) else {
             let cluster = name.split('/').nth(1).and_then(|text| u64::from_str_radix(text, 16).ok());
             return cluster.is_some_and(|cluster| !backups.contains_key(&cluster));
@@ -38,5 +44,6 @@ pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
         let mut own = backups.get(&piece.identity.cluster).into_iter().flatten();
         own.all(|backup| piece.last <= backup.needs_log_after(piece.partition()))
     };
-    Ok(store.list("log")?.into_iter().map(|object| object.name).filter(|name| is_unneeded(name)).collect())
+    let objects = [store.list("log")?, store.list("documents")?].into_iter().flatten();
+    Ok(objects.map(|object| object.name).filter(|name| is_unneeded(name)).collect())
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_cluster::Lineage;
 use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
 use tidemill_core::ErrorContext;
 use tidemill_core::ids::PartitionId;
@@ -74,6 +75,17 @@ impl StoreContents {
     /// The store cannot be read.
     pub fn other_writers(&self, store: &Store) -> Result<BTreeMap<u64, i64>, BackupError> {
         self.others.iter().map(|history| Ok((history.lineage.id, history.active_ms(store)?))).collect()
+    }
+
+    /// For a restored cluster: whether its parent has written to the store since the restore, and when it last has.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn parent_activity(&self, store: &Store, own: &Lineage) -> Result<Option<(bool, i64)>, BackupError> {
+        let parent = self.others.iter().find(|it| own.ancestors.first() == Some(&it.lineage.id));
+        let activity =
+            |parent: &History| parent.active_ms(store).map(|ms| (parent.has_outlived(own.log_id, ms), ms));
+        parent.map(activity).transpose()
     }
 
     /// Whether there is a base backup for the archived log to continue.

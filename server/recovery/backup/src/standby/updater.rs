@@ -10,9 +10,9 @@ use tidemill_journal::Identity;
 use super::base::{Base, EntryId, best};
 use super::download::Download;
 use super::log::{LogCopy, Stop};
-use super::mirror::State;
+use super::mirror::{State, local};
 use super::{Mirror, PRIMARY_SILENCE_MS};
-use crate::archive::{Archive, ClockError, unneeded_log};
+use crate::archive::{Archive, ClockError, list_documents, unneeded_log};
 use crate::collect::unused_chunks;
 use crate::completed::{complete_objects, read_listed};
 use crate::deletion::remove;
@@ -53,6 +53,8 @@ pub struct Updater {
     latest_cluster: Result<Option<u64>, String>,
     /// The clock errors that the mirror has copied from the source store.
     clock_errors: Vec<ClockError>,
+    /// The mark up to which the documents are copied, and the index and the error of a corrupt one.
+    documents: Option<(Mark, Option<(u64, String)>)>,
     download: Option<Download>,
     /// When the marks were last read, and the latest time in them.
     last_marks: Option<(i64, i64)>,
@@ -94,6 +96,7 @@ impl Updater {
             listed_ms: None,
             latest_cluster: Ok(None),
             clock_errors: Vec::new(),
+            documents: None,
             download: None,
             last_marks: None,
             gaps,
@@ -173,6 +176,9 @@ impl Updater {
         // A primary that has failed may have uploaded pieces after its last marks.
         let is_silent =
             round.state.primary_active_ms.is_none_or(|ms| round.now_ms - ms >= PRIMARY_SILENCE_MS);
+        self.copy_documents(round, cluster, marks.mark(PartitionId::CATALOG))?;
+        let corrupt = self.documents.iter().filter_map(|(_, problem)| problem.as_ref());
+        round.problems.extend(corrupt.map(|(_, error)| format!("{error}; create a backup on the primary")));
         let earlier_gaps = std::mem::take(&mut self.gaps);
         // The log of partition 1 can add partitions.
         let next = |bases: &[Base], after: Bound<PartitionId>| {
@@ -214,6 +220,50 @@ impl Updater {
                 ));
             }
         }
+        Ok(())
+    }
+
+    /// Copies the changes of documents that a mark of partition 1 covers.
+    fn copy_documents(
+        &mut self,
+        round: &mut Round<'_>,
+        cluster: u64,
+        mark: Option<&Mark>,
+    ) -> Result<(), BackupError> {
+        let Some(mark) =
+            mark.filter(|mark| self.documents.as_ref().is_none_or(|(copied, _)| copied != *mark))
+        else {
+            return Ok(());
+        };
+        let cut_index = |base: &Base| {
+            let complete = read::<Complete>(self.mirror.store(), &base.id.object("complete")).ok()??;
+            Some(complete.needs_log_after(PartitionId::CATALOG))
+        };
+        // A leader writes no index below that of its last mark, but a forced recovery can shorten the log.
+        let start = self
+            .documents
+            .as_ref()
+            .filter(|(copied, _)| copied.term == mark.term)
+            .map(|(copied, _)| copied.index);
+        let start = start.or_else(|| round.state.bases.iter().filter_map(cut_index).min()).unwrap_or(0);
+        let (_, present) = local(list_documents(self.mirror.store(), cluster, start))?;
+        let mut problem = self.documents.as_ref().and_then(|(_, problem)| problem.clone());
+        for document in
+            list_documents(round.source, cluster, start)?.0.iter().filter(|it| !present.has(&it.object))
+        {
+            match BackupError::of_object(round.source.get(&document.object))? {
+                Ok(Some(record)) => {
+                    self.mirror.count_download(record.len());
+                    self.mirror.change(|store| store.put(&document.object, &record))?;
+                }
+                // A later backup has replaced it.
+                Ok(None) => {}
+                Err(error) => problem = Some((document.index, error.to_string())),
+            }
+        }
+        let is_needed =
+            |(index, _): &(u64, String)| round.state.bases.last().and_then(cut_index) <= Some(*index);
+        self.documents = Some((*mark, problem.filter(is_needed)));
         Ok(())
     }
 

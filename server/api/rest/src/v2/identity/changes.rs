@@ -97,7 +97,9 @@ impl Users {
             // The first broker of a cluster that has grown from it also looks standalone after a disk loss.
             catalog?;
         }
-        Ok(self.identity()?.change(is_standalone, edit).await?)
+        // A copy may have been started with the users file of its original.
+        let owns_file = is_standalone && !tidemill_dispatch::topics::is_copy();
+        Ok(self.identity()?.change(owns_file, edit).await?)
     }
 
     /// Hashes a new password on a helper thread.

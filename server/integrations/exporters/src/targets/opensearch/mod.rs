@@ -6,6 +6,7 @@
 mod api;
 mod bulk;
 mod mappings;
+mod owner;
 mod retention;
 mod templates;
 
@@ -66,8 +67,7 @@ struct Options {
     aws_session_token: Option<SecretSource>,
     prefix: Option<String>,
     shards: Option<NonZeroU16>,
-    #[serde(default)]
-    replicas: u16,
+    replicas: Option<u16>,
     create_templates: Option<bool>,
     retention: Option<String>,
     retention_policy: Option<String>,
@@ -139,7 +139,11 @@ pub(crate) fn build(
         )?),
     };
     let creates_templates = options.create_templates.unwrap_or(true);
-    if !creates_templates && (retention.is_some() || options.shards.is_some() || options.replicas > 0) {
+    if !creates_templates
+        && (retention.is_some()
+            || options.shards.is_some()
+            || options.replicas.is_some_and(|count| count > 0))
+    {
         return Err(
             "shards, replicas and retention cannot be combined with create-templates = false".to_owned()
         );
@@ -203,11 +207,15 @@ impl Target for SearchCluster {
 
     fn open(&self, mut context: Context) -> Result<Box<dyn Exporter>, Failure> {
         let writer = self.writer(context.partition, &mut context.filter)?;
+        let has_exported = context.state.as_object().is_some_and(|counts| !counts.is_empty());
+        owner::claim(&writer.api, &self.indices, &context.lineage, has_exported)?;
         DocumentExporter::open(context, writer, self.size)
     }
 
     fn replay(&self, mut replay: Replay<'_>) -> Result<(), Failure> {
-        documents::replay(self.writer(replay.partition, &mut replay.filter)?, replay)
+        let writer = self.writer(replay.partition, &mut replay.filter)?;
+        owner::claim(&writer.api, &self.indices, &replay.lineage, false)?;
+        documents::replay(writer, replay)
     }
 }
 

@@ -41,14 +41,13 @@ impl Retention {
         response.map(drop).context("retention cannot be applied")
     }
 
-    /// Creates or updates the policy, and applies it to the existing indices with the prefix.
-    pub fn install(&self, api: &Api, prefix: &str) -> Result<(), Failure> {
-        let pattern = format!("{prefix}_*");
+    /// Creates or updates the policy, and applies it to the existing indices that match.
+    pub fn install(&self, api: &Api, pattern: &str) -> Result<(), Failure> {
         match self.product {
             Product::OpenSearch => {
-                self.put_ism_policy(api, &pattern).and_then(|()| self.apply_ism_policy(api, &pattern))
+                self.put_ism_policy(api, pattern).and_then(|()| self.apply_ism_policy(api, pattern))
             }
-            Product::Elasticsearch => self.install_ilm_policy(api, &pattern),
+            Product::Elasticsearch => self.install_ilm_policy(api, pattern),
         }
     }
 

@@ -24,7 +24,8 @@ pub struct Indices {
     pub prefix: String,
     /// `None` for Zeebe's defaults, which depend on the value type.
     pub shards: Option<NonZeroU16>,
-    pub replicas: u16,
+    /// `None` for one replica if the search cluster has several nodes.
+    pub replicas: Option<u16>,
 }
 
 fn type_name(value_type: ValueType) -> String {
@@ -36,6 +37,11 @@ impl Indices {
     pub fn index(&self, header: Header) -> String {
         let time = jiff::Timestamp::from_millisecond(header.timestamp).unwrap_or(jiff::Timestamp::MAX);
         format!("{}_{}", self.template_name(header.value_type), time.strftime("%Y-%m-%d"))
+    }
+
+    /// Matches the indices of this format, and not those of other versions of Zeebe.
+    pub fn pattern(&self) -> String {
+        format!("{}_*_{RECORD_FORMAT_VERSION}_*", self.prefix)
     }
 
     /// Other exporters have a component template with the name of the prefix, whose fields differ.
@@ -103,7 +109,7 @@ impl Templates {
                 );
             }
             if let Some(retention) = &self.retention {
-                retention.install(api, prefix)?;
+                retention.install(api, &self.indices.pattern())?;
             }
             put(
                 api,
@@ -119,11 +125,15 @@ impl Templates {
     }
 
     fn settings(&self, default_shards: u16) -> Value {
-        json!({
+        let mut settings = json!({
             "index.number_of_shards": self.indices.shards.map_or(default_shards, NonZeroU16::get),
-            "index.number_of_replicas": self.indices.replicas,
             "index.queries.cache.enabled": false,
-        })
+        });
+        match self.indices.replicas {
+            Some(count) => settings["index.number_of_replicas"] = count.into(),
+            None => settings["index.auto_expand_replicas"] = "0-1".into(),
+        }
+        settings
     }
 
     fn component_template(&self) -> Value {

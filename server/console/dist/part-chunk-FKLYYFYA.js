@@ -1,1 +1,0 @@
-import{A as o}from"./part-chunk-DVJ47LD6.js";function i({incidentKey:e,jobKey:t,errorType:r}){let n={method:"POST",path:`incidents/${e}/resolution`};return!t||!r.endsWith("NO_RETRIES")?[n]:[{method:"PATCH",path:`jobs/${t}`,body:{changeset:{retries:1}}},n]}async function a(e){for(let t of i(e))await o(t)}export{i as a,a as b};

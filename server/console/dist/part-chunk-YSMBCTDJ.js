@@ -1,1 +1,0 @@
-import{k as i,m as o}from"./part-chunk-NGFBYX6Q.js";import{H as e}from"./part-chunk-DVJ47LD6.js";var p=t=>e("process-definitions",{filter:{processDefinitionId:t},sort:o("-version"),limit:i});function a(t){let r=t.some(n=>n.tenantId!==t[0].tenantId);return t.map(n=>[n.processDefinitionKey,r?`v${n.version} (${n.tenantId})`:`v${n.version}`])}export{p as a,a as b};

@@ -1,0 +1,1 @@
+import{a,b}from"./part-chunk-IBIMUSVN.js";import"./part-chunk-7T2CJIWT.js";import"./part-chunk-CG332AWW.js";import"./part-chunk-ZCQIE57Z.js";import"./part-chunk-RZMAPK6Y.js";import"./part-chunk-6U7LDUUL.js";import"./part-chunk-I53TQDUF.js";export{b as Decisions,a as Evaluations};

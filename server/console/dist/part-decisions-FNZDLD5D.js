@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-HS46JNPV.js";import"./part-chunk-3HQUA4NM.js";import"./part-chunk-DBCTXJX5.js";import"./part-chunk-6MXXO7XY.js";import"./part-chunk-NGFBYX6Q.js";import"./part-chunk-DVJ47LD6.js";import"./part-chunk-ZJKDPUK4.js";export{b as Decisions,a as Evaluations};

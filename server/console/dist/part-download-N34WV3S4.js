@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./part-chunk-K6PJXJN4.js";import"./part-chunk-DVJ47LD6.js";import"./part-chunk-ZJKDPUK4.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

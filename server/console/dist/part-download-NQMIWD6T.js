@@ -1,0 +1,1 @@
+import{a,b,c,d,e,f}from"./part-chunk-FJXAONYE.js";import"./part-chunk-6U7LDUUL.js";import"./part-chunk-I53TQDUF.js";export{b as cell,c as csvOf,e as download,f as save,d as saveRows,a as separatorOf};

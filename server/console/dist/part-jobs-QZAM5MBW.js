@@ -1,1 +1,0 @@
-import{b as a,c as b}from"./part-chunk-ESVWUCU6.js";import"./part-chunk-QAC7CBFK.js";import"./part-chunk-AOX3NUEY.js";import"./part-chunk-6MXXO7XY.js";import"./part-chunk-NGFBYX6Q.js";import"./part-chunk-HKSSMCGP.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-DVJ47LD6.js";import"./part-chunk-ZJKDPUK4.js";export{a as JobRows,b as Jobs};

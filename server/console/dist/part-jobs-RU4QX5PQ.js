@@ -1,0 +1,1 @@
+import{b as a,c as b}from"./part-chunk-WN4LBJTI.js";import"./part-chunk-72FHFNYG.js";import"./part-chunk-QRNAP5K3.js";import"./part-chunk-ZCQIE57Z.js";import"./part-chunk-RZMAPK6Y.js";import"./part-chunk-PE3CNMCV.js";import"./part-chunk-6ZSEAOYN.js";import"./part-chunk-6U7LDUUL.js";import"./part-chunk-I53TQDUF.js";export{a as JobRows,b as Jobs};

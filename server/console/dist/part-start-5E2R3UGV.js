@@ -1,0 +1,1 @@
+import{a}from"./part-chunk-TWDXRCJI.js";import"./part-chunk-K2KEL6NW.js";import"./part-chunk-4BNLMX7Q.js";import"./part-chunk-FUMGTWKS.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-QRNAP5K3.js";import"./part-chunk-RZMAPK6Y.js";import"./part-chunk-6U7LDUUL.js";import"./part-chunk-I53TQDUF.js";export{a as StartEditor};

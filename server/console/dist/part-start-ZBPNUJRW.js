@@ -1,1 +1,0 @@
-import{a}from"./part-chunk-PWP7X3O6.js";import"./part-chunk-4ECOAQFW.js";import"./part-chunk-Z3OGKOR7.js";import"./part-chunk-W3MEIHR4.js";import"./part-chunk-BQIRPGD3.js";import"./part-chunk-AOX3NUEY.js";import"./part-chunk-NGFBYX6Q.js";import"./part-chunk-DVJ47LD6.js";import"./part-chunk-ZJKDPUK4.js";export{a as StartEditor};
