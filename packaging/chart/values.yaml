@@ -30,6 +30,8 @@ restore:
   to: ""
   # The store to read. It defaults to settings.backup-store.
   store: ""
+  # Whether the original cluster has stopped for good. Otherwise, connectors and sinks are paused.
+  replaceOriginal: false
   # The copy number, if an earlier restore of the same backup did not reach all brokers.
   copy: null
   # Each broker is restored once under this name. Helm generates one; tools that only render the chart must set it.

@@ -44,6 +44,7 @@
 {{- end }}
 {{- with .Values.restore.store }}{{ $_ := set $flags "backup-store" . }}{{ end }}
 {{- with .Values.restore.copy }}{{ $_ := set $flags "copy" (int .) }}{{ end }}
+{{- with .Values.restore.replaceOriginal }}{{ $_ := set $flags "replace-original" "true" }}{{ end }}
 {{- $flags = merge $flags (dict "cluster-name" $name "cluster-size" $size.initialBrokers "replication-factor" $size.initialFactor) }}
 {{- if $once }}
 - name: restore

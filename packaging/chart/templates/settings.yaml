@@ -18,7 +18,7 @@
 {{- if get $secrets "backup-key" }}
 {{- $_ := set $all "backup-key-file" "/etc/tidemill/backup-key/backup.key" }}
 {{- if get (.Values.settings | default dict) "backup-store" }}
-{{- $all = merge $all (dict "backup-log" true "backup-interval-seconds" 3600 "backup-retention-seconds" 604800) }}
+{{- $all = merge $all (dict "backup-retention-seconds" 604800) }}
 {{- end }}
 {{- end }}
 {{- if gt (int $size.initialBrokers) 1 }}
