@@ -3,7 +3,9 @@
 The bucket is a small in-process imitation of S3 that can inject faults. backups.py uses an independent one.
 """
 
+import base64
 import contextlib
+import hashlib
 import http.server
 import json
 import os
@@ -18,6 +20,11 @@ import urllib.parse
 from unittest import mock
 from xml.sax.saxutils import escape
 
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
+
+from tests.broker.safe_defaults import random_text, wait_until_archived
 from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Suite, eventually, expect, require, same, tidemill
 from tests.harness.certificates import server_certificate
 
@@ -55,9 +62,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         objects = self.server.objects
         if not (key or query.get("prefix", "")).startswith(self.server.allowed_prefix) and self.command != "POST":
             return 403, b"<Error/>"
+        if self.command == "GET" and key in self.server.archived:
+            return 403, b"<Error><Code>InvalidObjectState</Code></Error>"
+        if self.command == "POST" and self.server.is_write_once:
+            return 403, b"<Error/>"
         if self.command == "PUT":
+            if not self.is_signed_with_checksum(body):
+                return 400, b"<Error/>"
             if self.headers.get("if-none-match") == "*" and key in objects:
                 return 412, b"<Error/>"
+            if self.server.is_write_once and key in objects:
+                return 403, b"<Error/>"
+            self.server.archived.discard(key)
             objects[key] = body
             return 200, b""
         if self.command == "POST":
@@ -71,10 +87,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 f"<Contents><Key>{escape(name)}</Key><Size>{len(objects[name])}</Size>"
                 "<LastModified>2026-01-01T00:00:00Z</LastModified></Contents>"
                 for name in sorted(objects)
-                if name.startswith(query.get("prefix", ""))
+                if name.startswith(query.get("prefix", "")) and name > query.get("start-after", "")
             ]
             return 200, f"<ListBucketResult>{''.join(rows)}</ListBucketResult>".encode()
         return (200, objects[key]) if key in objects else (404, b"<Error/>")
+
+    def is_signed_with_checksum(self, body):
+        """What S3 requires under Object Lock. botocore computes the signature."""
+        names, signature = re.search(r"SignedHeaders=(.*), Signature=(.*)", self.headers["authorization"]).groups()
+        request = AWSRequest("PUT", f"http://{self.headers['host']}{self.path}", {it: self.headers[it] for it in names.split(";")})
+        request.context["timestamp"] = self.headers["x-amz-date"]
+        signer = S3SigV4Auth(Credentials("test", "test"), "s3", "us-east-1")
+        expected = signer.signature(signer.string_to_sign(request, signer.canonical_request(request)), request)
+        return signature == expected and request.headers["content-md5"] == base64.b64encode(hashlib.md5(body).digest()).decode()
 
     do_GET = do_HEAD = do_PUT = do_POST = serve
 
@@ -89,6 +114,8 @@ class Bucket(http.server.ThreadingHTTPServer):
         # Faults for the next requests, by method and key.
         self.faults = {}
         self.tls, self.requests = None, []
+        # The keys in an archive class, and whether it refuses to replace and delete, as Google's does without that permission.
+        self.archived, self.is_write_once = set(), False
 
     def next_fault(self, method, key):
         pending = self.faults.get((method, key))
@@ -262,6 +289,54 @@ def every_object():
         done = backup("restore", "--to", "latest", *store, "--data-dir", f"{directory}/restored")
         expect(done.returncode == 0 and "backup 2 is ignored" in done.stderr, done.stderr)
         return f"{len(paths)} objects"
+
+
+def automatic(store):
+    broker = Broker(partitions=1, flags=store)
+    broker.has_automatic_backups = True
+    return broker
+
+
+@suite.check("a bucket that replaces and deletes nothing gets backups and the log, also after a restart")
+def write_once():
+    store = ["--backup-store", "s3://bucket/p"]
+    with bucket() as s3, automatic(store) as broker:
+        broker.run("deploy", PROCESSES / "one_task.bpmn")
+        wait_until_archived(broker)
+        s3.is_write_once, keys = True, []
+        for _ in range(2):
+            broker.run("backup", "create")
+            broker.stop()
+            broker.start()
+            keys.append(broker.create("one_task", {"type": "work"}))
+            wait_until_archived(broker)
+        broker.run("status")
+        broker.kill()
+        copy = Broker(partitions=1)
+        tidemill("backup", "restore", "--to", "latest", *store, "--data-dir", copy.data_dir)
+        with copy:
+            expect(all(map(copy.is_active, keys)), "an instance is missing")
+
+
+@suite.check("chunks that become unreadable after their check are uploaded again")
+def archive_class():
+    store = ["--backup-store", "s3://bucket/p"]
+    with bucket() as s3, automatic(store) as broker:
+        broker.run("deploy", PROCESSES / "one_task.bpmn")
+        for _ in range(150):
+            broker.create("one_task", {"type": "work", "text": random_text()})
+        broker.run("backup", "create", 1)
+        chunks = {name for name in s3.objects if "/chunks/" in name}
+        eventually("the check", lambda: sum(("GET", name) in s3.requests for name in chunks) > len(chunks) // 2)
+        s3.archived |= chunks
+        broker.run("backup", "create", 2)
+
+        def is_repaired():
+            newest = max(broker.json("backup", "list")["items"], key=lambda it: it["beganMs"] or 0)
+            return backup("verify", newest["id"], *store).returncode == 0 and broker.run("status", check=False).returncode == 0
+
+        eventually("the repair", is_repaired)
+        return f"{len(chunks)} chunks"
 
 
 if __name__ == "__main__":

@@ -128,11 +128,13 @@ def deletion():
             with restored(site, *words, partitions=1) as broker:
                 expect_state(broker, partition)
         primary.run("topic", "delete", "old", "--yes", "--force")
+        earlier = [it["id"] for it in primary.json("backup", "list")["items"]]
         backup(primary)
         in_topic(primary, "old")
         until_logged(primary, time.time())
         verify_all(site, primary)
-        primary.run("backup", "delete", first)
+        for backup_id in earlier:
+            primary.run("backup", "delete", backup_id)
         archived = {path.parent.name for path in site.folder.glob("store/log/*/*/*")}
         expect(archived == {"1", "6"}, f"the store has log of partitions {archived}")
         with restored(site, "--to", "latest", partitions=1) as broker:

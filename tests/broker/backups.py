@@ -438,7 +438,11 @@ class Bucket:
         command = [*self.prefix, program, "-H", host, "-p", port]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         eventually("the start of moto", lambda: is_listening(self.address))
-        Http(self.address).call("PUT", "/backups")
+        # Every upload must then have a checksum.
+        Http(self.address, {"x-amz-bucket-object-lock-enabled": "true"}).call("PUT", "/backups")
+        rule = "<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>"
+        lock = f"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>{rule}</ObjectLockConfiguration>"
+        Http(self.address, {"content-type": "application/xml"}).call("PUT", "/backups?object-lock", lock)
         self.before = dict(os.environ)
         os.environ.update({"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "very-secret", "AWS_REGION": "us-east-1",
                            "AWS_ENDPOINT_URL": f"http://{self.address}", "NO_PROXY": f"127.0.0.1,{host}"})

@@ -135,7 +135,7 @@ def documented_clusters(site):
     for number, cluster in enumerate(clusters):
         for broker in cluster.brokers:
             own = {HOSTS: broker.membership["--contact-points"], "--node-id 0": f"--node-id {broker.node}"}
-            broker.flags = documented(names | own)[number][1:]
+            broker.flags, broker.has_automatic_backups = documented(names | own)[number][1:], True
             broker.membership = {flag: value for flag, value in broker.membership.items() if flag not in broker.flags}
     return clusters
 

@@ -1,6 +1,7 @@
 """Dead letters that stay on a disk: their counts, and the erasures and masks that apply to them."""
 
 import json
+import shutil
 import sys
 import tempfile
 
@@ -218,6 +219,39 @@ def cluster():
         erase(follower, keys["racing"])
         sent = replay(follower, receiver)
         expect("secret-kept" in sent and sent.count("secret-") == 1, sent)
+
+
+@suite.check("letters survive the loss of their broker's disk and its removal, and are replayed once")
+def copies():
+    with tempfile.TemporaryDirectory() as folder, Cluster(4, partitions=1, replicas=3, flags=["--sink-dir", folder]) as cluster:
+        cluster.wait_until_healthy()
+        owner = cluster.leader()
+        other, receiver = cluster.others(owner)[0], rejecting(owner, folder)
+        # Its letter exceeds a message between brokers.
+        create(owner, a="secret-1", b="secret-2" + '"' * 1_500_000)
+        erased = create(owner, a="secret-erased")
+        wait_until_exported(owner, "hook", 1)
+
+        def count():
+            return sum(it["count"] for it in other.get("/sinks")["deadLetters"])
+
+        owner.kill()
+        shutil.rmtree(owner.data_dir)
+        cluster.wait_for_leaders()
+        erase(other, erased)
+        for broker in cluster.running():
+            wait_until_gone(broker, "secret-erased")
+        owner.start()
+        eventually("the return of the letters", lambda: len(dead_letters(owner, "hook")) == 2)
+        cluster.wait_until_healthy()
+        owner.kill()
+        cluster.wait_for_leaders()
+        other.run("cluster", "remove-node", "--node", owner.node)
+        eventually("the adoption", lambda: count() >= 2 and not any(cluster.directory.glob(f"*/sinks/dead-letters/hook@{owner.node}/*")))
+        sent = replay(other, receiver)
+        same([sent.count(word) for word in ("secret-1", "secret-2", "secret-erased")], [1, 1, 0])
+        for broker in cluster.running():
+            wait_until_gone(broker, "secret")
 
 
 if __name__ == "__main__":

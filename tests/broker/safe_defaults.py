@@ -1,0 +1,200 @@
+"""Defaults that keep data: documents in the log archive, stores and targets that change owners, copies, and confirmations."""
+
+import json
+import random
+import shutil
+import sys
+import time
+
+from tests.broker.documents import Documents
+from tests.broker.rest_connector import Mock, Tasks, connectors
+from tests.harness import PASSWORD, PROCESSES, Broker, Suite, contains, eventually, expect, same, temporary_directory, tidemill
+from tests.sinks.exports import add, wait_for_failure, wait_until_exported
+from tests.sinks.targets import Directory, Receiver
+
+suite = Suite("safe_defaults")
+
+
+def backed_up(folder, *flags, **options):
+    broker = Broker(partitions=1, flags=["--backup-store", f"file://{folder}/backups", *flags], **options)
+    broker.has_automatic_backups = True
+    return broker
+
+
+def wait_until_archived(broker):
+    """Returns a time that is restorable, and later than everything before the call."""
+    wanted = int(time.time()) + 1
+    eventually("the archive", lambda: any(it["toMs"] > wanted * 1000 for it in broker.json("backup", "list")["recoveryWindows"]))
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wanted))
+
+
+def restored(folder, *words, flags=()):
+    broker = Broker(partitions=1, flags=flags)
+    tidemill("backup", "restore", *words, "--backup-store", f"file://{folder}/backups", "--data-dir", broker.data_dir)
+    return broker
+
+
+@suite.check("a restore and a standby have the documents of their time, also those from while the archive was off")
+def archived_documents():
+    with temporary_directory() as folder, backed_up(folder) as broker:
+        client = Documents(broker)
+        deleted = client.upload(b"deleted")
+        broker.run("backup", "create")
+        first = client.upload(b"first", "?documentId=replaced")
+        earlier = wait_until_archived(broker)
+        same([client.delete(deleted), client.delete(first)], [204, 204])
+        second = client.upload(b"second", "?documentId=replaced")
+        broker.run("config", "set", "backup-log", "false")
+        eventually("the end of archiving", lambda: broker.log_lines("stopped archiving"))
+        unmarked = client.upload(b"unmarked")
+        broker.run("config", "set", "backup-log", "true")
+        with Broker(partitions=1, flags=["--standby-of", f"file://{folder}/backups"]) as standby:
+            wait_until_archived(broker)
+            late = client.upload(b"late")
+            wait_until_archived(broker)
+            same(list(broker.data_dir.glob("documents/changes/*/*")), [])
+            broker.stop()
+            eventually("the promotion", lambda: tidemill("standby", "promote", "--brokers", standby.http, check=False).returncode == 0, 120)
+            standby.wait_until_ready()
+            with restored(folder, "--to", "latest") as latest:
+                for copy in (Documents(standby), Documents(latest)):
+                    for reference, content in ((second, b"second"), (unmarked, b"unmarked"), (late, b"late")):
+                        copy.has(reference, content)
+                    same(copy.download(deleted).status, 404)
+        with restored(folder, "--to", earlier) as copy:
+            Documents(copy).has(deleted, b"deleted")
+            Documents(copy).has(first, b"first")
+            same(Documents(copy).download(late).status, 404)
+
+
+@suite.check("a corrupt archived document is replaced by a new backup")
+def corrupt_document():
+    with temporary_directory() as folder, backed_up(folder) as broker:
+        wait_until_archived(broker)
+        reference = Documents(broker).upload(b"contract")
+        (path,) = eventually("the archived document", lambda: [it for it in folder.glob("backups/documents/*/*") if "#" not in it.name])
+        path.write_bytes(path.read_bytes()[:-1])
+        eventually("a repair", lambda: len(list(folder.glob("backups/backups/*/complete"))) > 1)
+        with restored(folder, "--to", "latest") as copy:
+            Documents(copy).has(reference, b"contract")
+
+
+@suite.check("a broker refuses a document store that lacks the documents of its last one")
+def relocation():
+    with temporary_directory() as folder, Broker(partitions=1) as broker:
+        reference, previous = Documents(broker).upload(b"contract"), broker.data_dir / "documents"
+        for target in (folder / "first", folder / "second", broker.data_dir / "documents"):
+            broker.stop()
+            shutil.rmtree(target, ignore_errors=True)
+            broker.flags = ["--document-store", f"file://{target}"] * target.is_relative_to(folder)
+            broker.fails_to_start("1 document(s)", str(previous))
+            shutil.copytree(previous, target, dirs_exist_ok=True)
+            broker.start()
+            Documents(broker).has(reference, b"contract")
+            previous = target
+
+
+@suite.check("a copy leaves the original's users, documents, services and backups alone, until it replaces it")
+def copies():
+    with temporary_directory() as folder:
+        documents, service = ["--document-store", f"file://{folder}/documents"], Mock()
+        with backed_up(folder, *documents, users={"root": "--role admin"}) as original:
+            reference, tasks = Documents(original, "root").upload(b"contract"), Tasks(original, "root")
+            tasks.start(tasks.deploy_task({"url": service.url}))
+            original.run("backup", "create", 7)
+            users = original.users_file.read_text()
+            copy = restored(folder, 7, *documents, flags=original.flags)
+            copy.has_automatic_backups = True
+            copy.log_in("root")
+            with copy:
+                runtime = copy.spawn("connectors", *connectors(), environment={"TIDEMILL_LOG": "warn"})
+                contains(runtime.stderr.readline(), "replace-original")
+                copy.run("user", "add", "tester", "--role", "admin", "--password-stdin", input=PASSWORD)
+                same((original.users_file.read_text(), Documents(copy, "root").delete(reference)), (users, 409))
+                eventually("the report", lambda: "makes no backups" in copy.run("status", check=False).stderr)
+                same(({it["clusterId"] for it in copy.json("backup", "list")["items"]}, service.requests), ({original.health()["cluster_id"]}, []))
+                original.fails("not restored", "cluster", "replace-original")
+                original.stop()
+                copy.run("cluster", "replace-original")
+                eventually("the call", lambda: service.requests)
+                same(Documents(copy, "root").delete(reference), 204)
+                copy.stop()
+                copy.start()
+                expect("replace-original" not in copy.run("status", "--wait", 60).stderr, "the decision was forgotten")
+
+
+@suite.check("a file sink refuses the directory of another cluster")
+def foreign_directory():
+    with temporary_directory() as folder:
+        target, flags = Directory(folder / "out"), ["--sink-dir", folder]
+        for is_first in (True, False):
+            with Broker(partitions=1, flags=flags) as broker:
+                broker.run("deploy", PROCESSES / "straight.bpmn")
+                add(broker, "out", target.settings())
+                wait_until_exported(broker, "out", 1) if is_first else wait_for_failure(broker, "out", "belongs to cluster")
+        same(len(target.files()), 1)
+
+
+@suite.check("a topic outlasts its unexported records and dead letters, unless an operator gives them up")
+def topics():
+    with temporary_directory() as folder, Broker(partitions=1, flags=["--sink-dir", folder]) as broker:
+        receiver = Receiver(folder)
+        receiver.respond = lambda body, _: (400, {}) if "rejected" in str(body) else None
+        add(broker, "hook", receiver.settings() | {"topics": ["covered"]})
+        for topic in ("covered", "other"):
+            broker.run("topic", "create", topic)
+            broker.run("deploy", PROCESSES / "straight.bpmn", "--topic", topic)
+        broker.create("straight", {"text": "rejected"}, "covered")
+        wait_until_exported(broker, "hook", 1)
+        broker.fails("dead letters", "topic", "delete", "covered", "--yes")
+        receiver.kill()
+        broker.create("straight", {}, "covered")
+        broker.run("topic", "delete", "other", "--yes")
+        broker.fails("sinks skip hook", "topic", "delete", "covered", "--yes", "--force")
+        broker.fails(("--yes", "has not exported"), "sinks", "remove", "hook")
+        broker.run("sinks", "skip", "hook")
+        broker.fails("--force", "topic", "delete", "covered", "--yes")
+        broker.run("topic", "delete", "covered", "--yes", "--force")
+
+
+@suite.check("status fails before the size limit of the history deletes anything")
+def history_size():
+    with Broker(partitions=4, flags=["--history-bytes", "64MiB"]) as broker:
+        broker.run("deploy", PROCESSES / "straight.bpmn")
+        keys = []
+
+        def fill():
+            keys.extend(broker.create("straight", {"text": random_text()}, awaitCompletion=True) for _ in range(16))
+            same(len(broker.search("process-instances")), len(keys))
+            return broker.metric("tidemill_problem", 'kind="history-size"') or time.sleep(0.5)
+
+        eventually("the problem", fill, 120)
+        broker.fails("80% of its size limit", "status")
+        broker.run("config", "set", "history-rolling", "true")
+        eventually("its end", lambda: broker.run("status", check=False).returncode == 0)
+
+
+def random_text():
+    return random.randbytes(60_000).hex()
+
+
+@suite.check("commands ask before they destroy a last copy")
+def confirmations():
+    with temporary_directory() as folder, Broker(partitions=1) as broker:
+        definition = broker.deploy({"p.bpmn": (PROCESSES / "straight.bpmn").read_text()})["deployments"][0]["processDefinition"]
+        keys = [broker.create("straight", awaitCompletion=True) for _ in range(2)]
+        reference, file = json.dumps(Documents(broker).upload(b"contract")), folder / "file"
+        file.write_text("notes")
+        for shown, *words in [
+            ("of process straight", "delete", "instance", keys[0]),
+            ("1 instance(s)", "delete", "resource", definition["processDefinitionKey"], "--history"),
+            (str(file), "document", "download", reference, file),
+            ("document", "document", "delete", reference),
+        ]:
+            broker.fails((shown, "--yes"), *words)
+            broker.run(*words, "--yes")
+        same(file.read_text(), "contract")
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main())
