@@ -449,16 +449,21 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
         None => None,
     };
     // A caller may be allowed to delete backups, but not to list them.
-    let listed = if store.is_none() { unchecked(&arguments.connection).ok() } else { None };
+    let listed = match (&store, arguments.yes) {
+        (Some(_), _) => None,
+        (None, true) => unchecked(&arguments.connection).ok(),
+        (None, false) => arguments.connection.get_json::<BackupList>("/backups").ok().map(|it| it.backups),
+    };
     let missing = || Err(CliError::Coded(tonic::Code::NotFound, format!("there is no backup {id}")));
     if listed.as_ref().is_some_and(|all| all.iter().all(|it| it.id != id)) {
         return missing();
     }
     let may_be_only = match &store {
+        _ if arguments.yes => false,
         Some(store) => tidemill_backup::is_only_backup(store, id).map_err(CliError::other)?,
         None => listed.as_deref().is_none_or(|all| is_only_backup(all, id)),
     };
-    if may_be_only && !arguments.yes {
+    if may_be_only {
         let is = if store.is_none() && listed.is_none() { "may be" } else { "is" };
         crate::confirmation::confirm_deletion(&format!(
             "backup {id}, which {is} the only complete backup of its cluster, and its archived log"

@@ -284,7 +284,9 @@ fn print_plan(plan: &Plan) {
     let (time, lag) = (time_text(point.time_ms), seconds(lag_ms(&plan.statuses, *point)));
     output::line(&format!("  keep every command acknowledged before {time}, {lag} ago"));
     let (backup, taken) = (point.backup, time_text(point.backup_ms));
-    output::line(&format!("  restore the documents and the audit log of backup {backup}, taken at {taken}"));
+    output::line(&format!(
+        "  restore the documents of that time, and the audit log of backup {backup}, taken at {taken}"
+    ));
     output::line(&format!("  start a new cluster: {layout}"));
     output::line("  resume the primary's sinks, from the oldest record in the log");
 }

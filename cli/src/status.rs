@@ -386,7 +386,7 @@ fn check_sinks(response: &SinkList) -> Vec<String> {
         let partitions = Vec::from_iter(partitions.iter().map(ToString::to_string)).join(", ");
         let text = match is_paused {
             true => format!(
-                "sink {name} is paused on partition(s) {partitions}: `tidemill sinks resume {name}` resumes it"
+                "sink {name} is paused on partition(s) {partitions}: `tidemill sinks resume {name}` lets it write to its target"
             ),
             false => format!("sink {name} is failing on partition(s) {partitions}: {reason}"),
         };

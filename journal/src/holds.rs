@@ -181,6 +181,13 @@ impl Holds {
         })
     }
 
+    /// The first entry that a strict hold needs.
+    pub(crate) fn first_needed(&self) -> Option<u64> {
+        let holds = self.lock();
+        let strict = holds.iter().filter_map(Weak::upgrade).filter(|it| it.is_strict.load(Ordering::Relaxed));
+        strict.map(|hold| hold.next_index.load(Ordering::Acquire)).min()
+    }
+
     /// The first entry from `index` on that a consumer will read on from.
     pub(crate) fn first_unread(&self, index: u64) -> Option<u64> {
         let holds = self.lock();

@@ -279,6 +279,11 @@ impl JournalHandle {
         LogHold::new(self.clone(), next_index, bytes_max, is_strict)
     }
 
+    /// The first entry of the log that a consumer with a strict hold still needs.
+    pub fn first_needed_index(&self) -> Option<u64> {
+        self.shared.holds.first_needed().map(|index| index.max(self.first_index()))
+    }
+
     /// Total size of the segments with entries from `index` on.
     pub fn bytes_from(&self, index: u64) -> u64 {
         let segments = self.shared.lock_segments();

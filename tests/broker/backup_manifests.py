@@ -21,6 +21,8 @@ def parts_of(store, backup):
         snapshot = manifest["snapshot"] or {"index": 0, "rows": []}
         parts[path.name, "snapshot", snapshot["index"]] = snapshot["rows"]
         parts[path.name, "log", snapshot["index"], manifest["cut"]["index"]] = manifest["log"]
+        if unexported := manifest.get("unexported"):
+            parts[path.name, "unexported", unexported["firstIndex"], snapshot["index"]] = unexported["chunks"]
         for file in manifest.get("files", []) + manifest.get("documents", []):
             parts[path.name, "file", file["name"], file["fingerprint"] or backup["id"]] = file["chunks"]
     same(sum(chunk["bytes"] for chunks in parts.values() for chunk in chunks), backup["bytes"])

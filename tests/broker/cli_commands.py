@@ -215,15 +215,15 @@ def migrate(world):
 def delete(world):
     definition = world.deploy("deleted", task("work", "deleted"))
     first, second = world.broker.create("deleted"), world.broker.create("deleted")
-    world.fails("FAILED_PRECONDITION", "running", "delete", "instance", first)
+    world.fails("FAILED_PRECONDITION", "running", "delete", "instance", first, "--yes")
     for instance in (first, second):
         world.run("cancel", instance)
-    world.run("delete", "instance", first)
+    world.run("delete", "instance", first, "--yes")
     eventually("the deletion", lambda: world.broker.request("GET", f"process-instances/{first}").status == 404)
     world.run("delete", "resource", definition)
     expect(world.broker.request("POST", "process-instances", {"processDefinitionId": "deleted"}).status == 404, "it can still be started")
     expect(world.broker.request("GET", f"process-instances/{second}").status == 200, "the history was deleted as well")
-    world.run("delete", "resource", definition, "--history")
+    world.run("delete", "resource", definition, "--history", "--yes")
     eventually("the deletion", lambda: world.broker.request("GET", f"process-instances/{second}").status == 404)
 
 
@@ -344,7 +344,7 @@ def resolve(world):
 def wrong_keys(world):
     variables = ["--variables", "{}"]
     commands = [["cancel"], ["resolve"], ["resolve", *variables], ["instance"], ["complete"], ["set-variables", *variables],
-                ["modify", "--activate", "a"], ["migrate", "--to", "1"], ["delete", "resource"], ["delete", "instance"]]
+                ["modify", "--activate", "a"], ["migrate", "--to", "1"], ["delete", "resource"], ["delete", "instance", "--yes"]]
     for key in (123, (1 << 51) + 999_999, 77 << 51):
         for words in commands:
             world.fails("NOT_FOUND", str(key), *words, key)

@@ -87,7 +87,7 @@ def deletion():
         return broker.post(f"resources/{key}/deletion", body)["batchOperation"]
 
     def result(key):
-        data = json.loads(broker.run("delete", "resource", key, "--history", "--output", "json").stdout)["data"]
+        data = json.loads(broker.run("delete", "resource", key, "--history", "--yes", "--output", "json").stdout)["data"]
         return data["historyDeleted"], data["pendingReason"]
 
     def deploy(name, text, kind):

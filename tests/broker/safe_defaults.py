@@ -94,6 +94,124 @@ def relocation():
             previous = target
 
 
+@suite.check("a backup fails if the document store has lost a document or all contents, and a restore changes no document")
+def lost_documents():
+    with temporary_directory() as folder:
+        store, away = folder / "documents", folder / "away"
+        flags = ["--backup-store", f"file://{folder}/backups", "--document-store", f"file://{store}"]
+        with Broker(partitions=1, flags=flags) as broker:
+            client = Documents(broker)
+            reference = client.upload(b"first", "?documentId=invoice")
+            broker.run("backup", "create", 1)
+            store.rename(away)
+            broker.fails("has lost its contents", "backup", "create", 2)
+            broker.fails("has lost its contents", "status")
+            shutil.rmtree(store, ignore_errors=True)
+            away.rename(store)
+            next(store.glob("?/*-never")).unlink()
+            broker.fails("is missing", "backup", "create", 3)
+            same(client.delete(reference), 204)
+            restore = ["backup", "restore", 1, *flags, "--data-dir", folder / "restored"]
+            broker.fails("the original has deleted or replaced 1 document(s), such as 'invoice'", *restore)
+            same(client.download(reference).status, 404)
+            second = client.upload(b"second", "?documentId=invoice")
+            broker.fails("other content", *restore, "--replace-original")
+            client.has(second, b"second")
+
+
+def lagging_backup(folder, receiver, has_exported, **options):
+    """Makes a backup whose snapshot is later than the position of a sink. Returns the instances that the sink lacks."""
+    flags = ["--backup-store", f"file://{folder}/backups", "--sink-dir", folder, "--snapshot-log-bytes", "64KiB"]
+    with Broker(partitions=1, flags=flags, **options) as broker:
+        broker.run("deploy", PROCESSES / "straight.bpmn")
+        if has_exported:
+            add(broker, "hook", receiver.settings())
+            wait_until_exported(broker, "hook", 1)
+        receiver.kill()
+        if not has_exported:
+            add(broker, "hook", receiver.settings())
+        keys = []
+        while not list(broker.data_dir.rglob("*.snapshot")):
+            keys.append(broker.create("straight", {"text": "x" * 30_000}))
+        broker.run("backup", "create", 1)
+        return keys
+
+
+@suite.check("a restored cluster exports the records that a lagging sink lacked, also those from before the snapshot")
+def lagging_sink():
+    for has_exported in (False, True):
+        with temporary_directory() as folder:
+            receiver = Receiver(folder)
+            keys = set(lagging_backup(folder, receiver, has_exported))
+            tidemill("backup", "verify", 1, "--backup-store", f"file://{folder}/backups")
+            with restored(folder, 1, "--replace-original", flags=["--sink-dir", folder]) as broker:
+                broker.stop()
+                broker.start()
+                receiver.start()
+                eventually("all instances", lambda keys=keys, receiver=receiver: keys <= {str(it["key"]) for it in receiver.read()})
+                broker.run("status", "--wait", 60)
+
+
+@suite.check("a sink whose section is missing keeps its records until it is back or removed")
+def forgotten_sink():
+    with temporary_directory() as folder:
+        receiver, flags = Receiver(folder), ["--config", folder / "tidemill.toml"]
+        flags[1].write_text(f'[sinks.out]\ntype = "webhook"\nurl = "{receiver.url}"\nsecret = {{ file = "{receiver.secret_file}" }}\n')
+        with Broker(partitions=1, flags=flags) as broker:
+            broker.run("topic", "create", "orders")
+            broker.run("deploy", PROCESSES / "straight.bpmn", "--topic", "orders")
+            wait_until_exported(broker, "out", 2)
+            for is_removed in (False, True):
+                broker.stop()
+                broker.flags = []
+                broker.start()
+                key = broker.create("straight", {}, "orders")
+                wait_for_failure(broker, "out", "sinks remove out")
+                broker.fails("[sinks.out]", "status")
+                broker.fails("sink 'out'", "topic", "delete", "orders", "--yes")
+                if not is_removed:
+                    broker.stop()
+                    broker.flags = flags
+                    broker.start()
+                    eventually("the instance", lambda key=key: key in {str(it["key"]) for it in receiver.read()})
+            broker.run("sinks", "remove", "out", "--yes")
+            broker.stop()
+            broker.start()
+            broker.run("topic", "delete", "orders", "--yes")
+
+
+@suite.check("an older copy of a disk is reported until the next backup, and the latest state is not guessed")
+def older_disk():
+    with temporary_directory() as folder, backed_up(folder) as broker:
+        broker.run("deploy", PROCESSES / "straight.bpmn")
+        wait_until_archived(broker)
+        broker.stop()
+        shutil.copytree(broker.data_dir, folder / "older")
+        broker.start()
+        broker.create("straight")
+        broker.stop()
+        broker.data_dir = folder / "older"
+        broker.start()
+        for _ in range(3):
+            broker.create("straight")
+        eventually("the problem", lambda: "has forked" in broker.run("status", check=False).stderr)
+        restore = ["backup", "restore", "--to", "latest", "--backup-store", f"file://{folder}/backups", "--data-dir", folder / "new"]
+        broker.fails("has forked", *restore)
+        broker.run("backup", "create")
+        eventually("its end", lambda: broker.run("status", check=False).returncode == 0)
+        broker.run(*restore)
+
+
+@suite.check("the last backup with all of its objects is not deleted without a confirmation")
+def last_backup():
+    with temporary_directory() as folder, Broker(partitions=1, flags=["--backup-store", f"file://{folder}"]) as broker:
+        for backup in (1, 2):
+            broker.run("backup", "create", backup)
+        (folder / "backups/1/partition-1").write_text("corrupt")
+        for place in ([], broker.flags):
+            broker.fails("--yes", "backup", "delete", 2, *place)
+
+
 @suite.check("a copy leaves the original's users, documents, services and backups alone, until it replaces it")
 def copies():
     with temporary_directory() as folder:
@@ -164,7 +282,7 @@ def history_size():
         keys = []
 
         def fill():
-            keys.extend(broker.create("straight", {"text": random_text()}, awaitCompletion=True) for _ in range(16))
+            keys.extend(broker.create("straight", {"text": random_text()}, awaitCompletion=True) for _ in range(4))
             same(len(broker.search("process-instances")), len(keys))
             return broker.metric("tidemill_problem", 'kind="history-size"') or time.sleep(0.5)
 
@@ -175,7 +293,7 @@ def history_size():
 
 
 def random_text():
-    return random.randbytes(60_000).hex()
+    return random.randbytes(250_000).hex()
 
 
 @suite.check("commands ask before they destroy a last copy")

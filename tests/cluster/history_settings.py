@@ -62,7 +62,7 @@ def differing_flags():
         expect('"card"' in exported and "SECRET" not in exported, exported[-500:])
         wait_for_problems(second, "settings")
         second.fails("history-days", "status")
-        same(effective(first, "history-days"), {"30"})
+        same(effective(first, "history-days"), {"36500"})
 
         for broker in cluster.brokers:
             restart(broker, ["--history-days", 7, "--history", "off", "--history-mask", ""])
@@ -113,7 +113,7 @@ def restored():
                 broker.stop()
 
 
-@suite.check("an omitted flag keeps the masks and a long retention, and only a weaker value ends them")
+@suite.check("an omitted flag keeps the masks and the history, and only a weaker value ends them")
 def omitted_flags():
     with Broker(partitions=1, flags=[*MASK, "--history-days", 90]) as broker:
         broker.run("deploy", PROCESS)
@@ -121,12 +121,12 @@ def omitted_flags():
             eventually("the stored values", lambda: "card" in (broker.data_dir / "tidemill.toml").read_text())
             restart(broker, [])
             create(broker, card="SECRET")
-            same((set(values(broker, "card")), effective(broker, "history-days")), ({'"***"'}, {"90"}))
+            same((set(values(broker, "card")), effective(broker, "history-days")), ({'"***"'}, {"36500"}))
         restart(broker, ["--history-mask", "", "--history-days", 7])
         same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"7"}))
         eventually("the stored values", lambda: 'history-mask = "card"' not in (broker.data_dir / "tidemill.toml").read_text())
         restart(broker, [])
-        same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"30"}))
+        same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"36500"}))
 
 
 @suite.check("after a mask is removed, a rebuild, a new replica, a sink and the records still hide the values from before")

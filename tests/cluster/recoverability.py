@@ -81,10 +81,10 @@ def on_terminal(broker, answer, *words):
 @suite.check("the status of a standby broker shows whether it can be promoted")
 def standby_status():
     with Site() as site:
-        primary, standby = site.primary(), site.standby()
+        standby = site.standby()
         wrong = site.standby(partitions=5, users={"reader": "--role reader"})
         standby.fails("has not copied a complete backup", "status")
-        primary.run("backup", "create", 7)
+        primary = site.primary()
         point = catch_up([standby])
         done = standby.run("status")
         contains(done.stdout, "RECOVERY POINT", "following")
@@ -120,7 +120,7 @@ def changed_members():
         restore = ["backup", "restore", 2, "--backup-store", site.store, "--data-dir"]
         contains(first.run(*restore, site.folder / "removed", "--node-id", 1).stderr, "not a member", "the brokers [0]")
         restored = site.broker(partitions=1)
-        same(first.run(*restore, restored.data_dir).stderr, "")
+        same(first.run(*restore, restored.data_dir, "--replace-original").stderr, "")
         restored.start()
         eventually("the end of the recovery", lambda: restored.log_lines("recovery is complete"))
         same(restored.log_lines("forced recovery"), [])

@@ -323,6 +323,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/clock-errors", "released.clock_errors", cores=0.3)
     yield suite("compat/slots", "released.slots", cores=0.3)
     yield suite("compat/segment-mark", "released.segment_mark", cores=0.3)
+    yield suite("compat/unexported-log", "released.unexported_log", cores=0.3)
     yield suite("compat/archived-documents", "released.archived_documents", cores=0.3)
     yield suite("compat/named-limits", "released.named_limits", cores=0.3)
     yield suite("compat/canceled-calls", "released.canceled_calls", cores=0.3)

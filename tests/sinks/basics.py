@@ -196,7 +196,7 @@ def command_line():
         expect("set twice" in broker.run("sinks", "add", "b", *words, "--set", "url.env=SINK_URL", check=False).stderr, "a conflict")
         expect("its test failed" in broker.run("sinks", "add", "b", *words).stderr, "a target that is down")
         for name in ("hook", "b"):
-            broker.run("sinks", "remove", name)
+            broker.run("sinks", "remove", name, "--yes")
         expect(listed() == [], listed())
 
 
@@ -314,7 +314,7 @@ def lag():
         common = {"log-bytes": "128MiB", "value-types": ["process-instance"]}
         out = Directory(directory / "out", **{"value-types": ["process-instance"]})
         add(broker, "out", out.settings())
-        add(broker, "hook", receiver.settings() | common | {"on-lag": "backpressure"})
+        add(broker, "hook", receiver.settings() | common)
         create(broker)
         eventually("the request hangs", lambda: receiver.requests)
         fill_until("backpressure", has_backpressure)
@@ -327,7 +327,7 @@ def lag():
 
         broker.post("/sinks/hook/remove")
         receiver.kill()
-        add(broker, "skipping", receiver.settings() | common)
+        add(broker, "skipping", receiver.settings() | common | {"on-lag": "skip"})
         create(broker)
         first = eventually("the sink fails", lambda: next((it for it in statuses(broker, "skipping") if it["errors"]), None))["nextPosition"]
         fill_until("compaction", lambda: json.loads(broker.record_page(1, 0)[0])["position"] > first)

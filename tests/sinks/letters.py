@@ -1,6 +1,7 @@
 """Dead letters that stay on a disk: their counts, and the erasures and masks that apply to them."""
 
 import json
+import re
 import shutil
 import sys
 import tempfile
@@ -235,6 +236,10 @@ def copies():
         def count():
             return sum(it["count"] for it in other.get("/sinks")["deadLetters"])
 
+        # Otherwise, the next leader rejects the last records again.
+        position = re.compile(rf'"next_position":{statuses(owner, "hook")[0]["nextPosition"]}\b')
+        for broker in cluster.brokers:
+            eventually("the sink's position", lambda broker=broker: position.search((broker.data_dir / "sinks/state.json").read_text()))
         owner.kill()
         shutil.rmtree(owner.data_dir)
         cluster.wait_for_leaders()

@@ -171,6 +171,9 @@ def aws_signatures():
         if not request.headers["authorization"].endswith(signer.signature(signer.string_to_sign(copy, signer.canonical_request(copy)), copy)):
             return 403, [], {}
         same(request.headers["x-amz-security-token"], "session")
+        if request.method == "GET" and ("tidemill_owner" in request.path):
+            stored = [json.loads(it.body) for it in mock.requests if it.method == "PUT" and "tidemill_owner" in it.path]
+            return (200, [], {"component_templates": [{"component_template": stored[0]}]}) if stored else (404, [], {})
         items = [{"index": {"status": 201}} for _ in request.body.splitlines()[::2]]
         return 200, [], {"version": {"number": "2.19.0", "distribution": "opensearch"}, "acknowledged": True, "items": items}
 

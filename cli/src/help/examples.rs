@@ -121,6 +121,7 @@ pub const EXAMPLES: &[Example] = &[
     ("Prepare a copy of a data directory for a test", "tidemill cluster isolate --data-dir ./copy --yes"),
     ("Let timers fire again after a clock was ahead", "tidemill cluster reset-clock"),
     ("End the report of a loss that you have dealt with", "tidemill cluster acknowledge-loss"),
+    ("Let a restored cluster call services and export, after its original has stopped", "tidemill cluster replace-original"),
     ("Create a topic for a tenant", "tidemill topic create billing --partitions 4 --tenant acme"),
     ("List topics", "tidemill topic list"),
     ("Delete a topic", "tidemill topic delete billing"),

@@ -75,19 +75,32 @@ impl DocumentSource for ArchivedDocuments {
     }
 }
 
-/// Writes the documents of a backup to `target`, and returns their number.
+/// Writes the documents of a backup to `target`. Returns their number, and describes those that it could not write. A copy
+/// does not change the store of its original.
 pub(crate) fn restore(
     (store, restore_point): (&Store, &RestorePoint),
-    target: &Location,
+    (target, own): (&Location, &Lineage),
     progress: &Progress,
-) -> Result<u64, BackupError> {
-    let mut import = Import::new(DocumentStore::open(target).map_err(BackupError::local)?);
+) -> Result<(u64, Option<String>), BackupError> {
+    let documents = DocumentStore::open(target).map_err(BackupError::local)?;
+    let is_original = |user: &Lineage| own.ancestors.contains(&user.id);
+    let may_write =
+        own.is_successor() || !documents.users().map_err(BackupError::local)?.iter().any(is_original);
+    let mut import = Import::new(documents, may_write);
     restore_point.read_changed_documents(store, &mut |key, record| {
         import.push_change(key, record).map_err(BackupError::local)
     })?;
     let mut push = |bytes: &[u8]| import.push(bytes).map_err(BackupError::local);
     restore_point.read_documents(store, &mut push, progress)?;
-    import.finish().map_err(BackupError::local)
+    let (count, missing) = import.finish().map_err(BackupError::local)?;
+    let describe = |(count, id)| match may_write {
+        true => format!("the store has other content under the IDs of {count} document(s), such as '{id}'"),
+        false => format!(
+            "the original has deleted or replaced {count} document(s), such as '{id}', and its store is changed only with \
+             --replace-original"
+        ),
+    };
+    Ok((count, missing.map(describe)))
 }
 
 /// Fails if a shared store belongs to a cluster that is unrelated to the one in the backup. Errors of the store itself

@@ -302,13 +302,14 @@ impl Restore {
             // A read-only store has no record, and the first backup of the new cluster then counts as its start.
             let _ = record_restore(store, &restore_point, identity.cluster_id);
         }
+        let is_promotion = standby_of.is_some();
         let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
         let lineage = Lineage { replaces_parent: Some(self.replaces_original), ..lineage };
         let overrides = metadata.overrides.clone();
         // The catalog of a later term would replace the placement of an isolated copy, which is not in the log.
         let catalog_term = if self.is_isolated { BootstrapRecord::ISOLATED_TERM } else { 0 };
         identity.bootstrap = Some(BootstrapRecord {
-            lineage: Some(lineage),
+            lineage: Some(lineage.clone()),
             overrides,
             catalog_term,
             ..BootstrapRecord::default()
@@ -325,9 +326,26 @@ impl Restore {
         let (with_data, without_data) = self.write(directory, store, &restore_point, progress)?;
         // One broker restores them for the whole cluster.
         let restores_documents = has_documents && with_data.contains(&PartitionId::FIRST);
-        let documents =
-            restores_documents.then(|| self.write_documents(store, &restore_point, progress)).transpose()?;
-        if let Some(location) = &self.document_store {
+        let (mut documents, mut warnings) = (None, restore_point.warnings.clone());
+        if restores_documents {
+            let target = self.document_store.clone().map_or_else(|| documents::default_location(path), Ok)?;
+            let failure = format!("cannot restore the documents to {target}");
+            let (count, missing) = documents::restore((store, &restore_point), (&target, &lineage), progress)
+                .context(&failure)?;
+            match missing {
+                // The primary has replaced them since the last round of archiving.
+                Some(missing) if is_promotion => warnings.push(missing),
+                Some(missing) => {
+                    return Err(Setting(format!("{failure}: {missing}; use another --document-store")));
+                }
+                None => {}
+            }
+            documents = Some((count, target));
+        }
+        // Otherwise, the broker claims and records the store when it starts.
+        if let Some(location) = &self.document_store
+            && tidemill_documents::DocumentStore::open(location).and_then(|it| it.claim(&lineage)).is_ok()
+        {
             tidemill_documents::record_location(path, location).map_err(BackupError::local)?;
         }
         store_mode(path, tidemill_cluster::HistoryChoice::Full).context(path.display())?;
@@ -336,7 +354,6 @@ impl Restore {
         File::open(path).and_then(|directory| directory.sync_all()).context(path.display())?;
         let (backup, time_ms) = (metadata.id, restore_point.time_ms());
         let brokers = layout(&identity, metadata)?.brokers;
-        let warnings = restore_point.warnings;
         Ok(Restored {
             identity,
             backup,
@@ -349,18 +366,6 @@ impl Restore {
             documents,
             warnings,
         })
-    }
-
-    fn write_documents(
-        &self,
-        store: &Store,
-        restore_point: &RestorePoint,
-        progress: &Progress,
-    ) -> Result<(u64, Location), BackupError> {
-        let target =
-            self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
-        let count = documents::restore((store, restore_point), &target, progress);
-        Ok((count.context(format_args!("cannot restore the documents to {target}"))?, target))
     }
 
     fn write(

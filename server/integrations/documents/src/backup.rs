@@ -40,11 +40,18 @@ impl DocumentStore {
             objects.iter().map(|object| (object.name.as_str(), object.changed_ms)).collect();
         // For each day, the members and the text that identifies their versions.
         let mut days: BTreeMap<i64, (Vec<String>, String)> = BTreeMap::new();
-        for object in &objects {
-            if let Some(Name::Content { description, expires_ms }) = Name::parse(&object.name)
-                && expires_ms > now_ms
-                && let Some(written_ms) = written.get(description)
-            {
+        for (at, object) in objects.iter().enumerate() {
+            let description = match Name::parse(&object.name) {
+                Some(Name::Content { description, expires_ms }) if expires_ms > now_ms => description,
+                // Reading it shows whether its content is lost.
+                Some(Name::Description)
+                    if objects.get(at + 1).is_none_or(|it| !it.name.starts_with(&object.name)) =>
+                {
+                    &object.name
+                }
+                _ => continue,
+            };
+            if let Some(written_ms) = written.get(description) {
                 let (members, versions) = days.entry(written_ms / DAY_MS).or_default();
                 members.push(description.to_owned());
                 versions.push_str(&format!("{} {written_ms}\n", object.name));
@@ -75,6 +82,9 @@ impl DocumentStore {
 /// Writes the records of a backup to a store. A document that already exists there is left as it is.
 pub struct Import {
     store: DocumentStore,
+    /// False for a store that is only compared with the backup.
+    may_write: bool,
+    missing: Option<(u64, String)>,
     /// The start of an incomplete record.
     buffer: Vec<u8>,
     count: u64,
@@ -84,8 +94,8 @@ pub struct Import {
 
 impl Import {
     /// Starts an import.
-    pub fn new(store: DocumentStore) -> Self {
-        Self { store, buffer: Vec::new(), count: 0, changed: HashSet::new() }
+    pub fn new(store: DocumentStore, may_write: bool) -> Self {
+        Self { store, may_write, missing: None, buffer: Vec::new(), count: 0, changed: HashSet::new() }
     }
 
     /// Imports a change, which replaces any record of that document in [`Self::push`]. The record of a deletion is empty.
@@ -113,8 +123,15 @@ impl Import {
             })?;
             let Some((content, rest)) = rest.split_at_checked(document.bytes as usize) else { break };
             if !self.changed.contains(key_of(&document.description_name())) {
-                self.store.insert(&document, Bytes::copy_from_slice(content))?;
-                self.count += 1;
+                let is_inserted =
+                    self.may_write && self.store.insert(&document, Bytes::copy_from_slice(content))?;
+                let found =
+                    if is_inserted { None } else { self.store.describe(&document.description_name())? };
+                if is_inserted || found.is_some_and(|it| it.content_hash == document.content_hash) {
+                    self.count += 1;
+                } else {
+                    self.missing.get_or_insert((0, document.id)).0 += 1;
+                }
             }
             unread = rest;
         }
@@ -123,13 +140,13 @@ impl Import {
         Ok(())
     }
 
-    /// Returns the number of documents.
+    /// Returns the number of documents that the store has, and the number and the first ID of any others.
     ///
     /// # Errors
     /// The last record is incomplete.
-    pub fn finish(self) -> Result<u64, DocumentError> {
+    pub fn finish(self) -> Result<(u64, Option<(u64, String)>), DocumentError> {
         if self.buffer.is_empty() {
-            return Ok(self.count);
+            return Ok((self.count, self.missing));
         }
         Err(DocumentError::Invalid("the last document in the backup is truncated".to_owned()))
     }

@@ -31,7 +31,7 @@ impl DocumentStore {
     ///
     /// # Errors
     /// The store belongs to another cluster, or fails.
-    pub(crate) fn claim(&self, lineage: &Lineage) -> Result<(), DocumentError> {
+    pub fn claim(&self, lineage: &Lineage) -> Result<(), DocumentError> {
         let (users, lineage) = (self.users()?, &Lineage { replaces_parent: None, ..lineage.clone() });
         if let Some(owner) = lineage.foreign_owner(&users) {
             return Err(DocumentError::Foreign { owner, own: lineage.id });

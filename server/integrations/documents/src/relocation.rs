@@ -28,6 +28,24 @@ pub fn record_location(data_dir: &Path, location: &Location) -> Result<(), Docum
     Ok(replace_file(&RealFiles, &path, text.as_bytes()).context(path.display())?)
 }
 
+/// Fails if the broker has used a store, and that now lacks even the record of its cluster.
+pub(crate) fn check_not_lost(
+    data_dir: &Path,
+    location: &Location,
+    store: &DocumentStore,
+) -> Result<(), DocumentError> {
+    let path = data_dir.join(FILE);
+    if std::fs::read_to_string(&path).is_ok_and(|recorded| recorded == location.to_string())
+        && store.users()?.is_empty()
+    {
+        return Err(DocumentError::Corrupt(format!(
+            "{location} has lost its contents; mount or restore it, or give its documents up by deleting {}",
+            path.display()
+        )));
+    }
+    Ok(())
+}
+
 /// Checks that the store to use, if there is one, has all documents of the previous one. `local` is that of the data directory.
 ///
 /// # Errors

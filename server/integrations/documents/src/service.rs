@@ -20,6 +20,7 @@ use tidemill_objects::Location;
 use crate::layout::{description_name, hex, sha256};
 use crate::limits::{DOCUMENT_COUNT_MAX, LINK_MS_MAX};
 use crate::quota::{Ledger, Usage};
+use crate::relocation::check_not_lost;
 use crate::{Document, DocumentError, DocumentStore, NewDocument, Page};
 
 /// The time between two sweeps.
@@ -153,7 +154,7 @@ impl Documents {
     /// # Errors
     /// It is not the store of the other running brokers, so it may lack their documents.
     pub fn store(&self) -> Result<&DocumentStore, DocumentError> {
-        self.check_owner()?;
+        self.recheck_owner()?;
         locked(&self.sharing).clear();
         self.check_sharing(&self.peers()).map(|()| &self.store)
     }
@@ -181,12 +182,27 @@ impl Documents {
         if self.settings.is_in_data_directory || locked(&self.claimed).as_ref() == Some(&lineage) {
             return Ok(());
         }
-        let result = self.store.claim(&lineage);
-        let refusal = result.as_ref().err().filter(|it| matches!(it, DocumentError::Foreign { .. }));
+        let result = check_not_lost(&self.settings.data_dir, &self.settings.location, &self.store)
+            .and_then(|()| self.store.claim(&lineage));
+        let refusal = result
+            .as_ref()
+            .err()
+            .filter(|it| matches!(it, DocumentError::Foreign { .. } | DocumentError::Corrupt(_)));
         self.view.problems().set(Problem::DocumentStore, refusal.map(ToString::to_string));
         result.and_then(|()| crate::record_location(&self.settings.data_dir, &self.settings.location))?;
         *locked(&self.claimed) = Some(lineage);
         Ok(())
+    }
+
+    /// Like [`Self::check_owner`], but also notices a store that has lost its contents since.
+    fn recheck_owner(&self) -> Result<(), DocumentError> {
+        let Settings { data_dir, location, is_in_data_directory, .. } = &self.settings;
+        if !is_in_data_directory
+            && let Err(DocumentError::Corrupt(_)) = check_not_lost(data_dir, location, &self.store)
+        {
+            locked(&self.claimed).take();
+        }
+        self.check_owner()
     }
 
     /// Keeps a copy from deleting the documents of its original.
@@ -221,7 +237,7 @@ impl Documents {
     }
 
     fn maintain(&self) -> Result<(), DocumentError> {
-        self.check_owner()?;
+        self.recheck_owner()?;
         self.store.objects.has_conditional_writes()?;
         let name = self.registration(self.view.broker_id());
         if !self.settings.is_in_data_directory && self.store.objects.find(&name)?.is_none() {

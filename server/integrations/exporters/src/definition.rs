@@ -17,6 +17,9 @@ use crate::targets;
 /// The names of the broker's own sinks.
 pub const BUILT_IN_NAMES: [&str; 2] = [HISTORY, "backup-log"];
 
+/// The type of a sink whose section is no longer in the configuration file.
+pub const MISSING: &str = "missing";
+
 /// The settings that all types of sinks have.
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -85,6 +88,24 @@ pub struct Definition {
 }
 
 impl Definition {
+    /// Stands in for a sink whose section is missing. It fails, so that its records are retained.
+    pub(crate) fn missing(name: &str) -> Self {
+        let common: Common =
+            options(serde_json::json!({"type": MISSING})).expect("the other settings have defaults");
+        let reason = format!(
+            "the configuration file no longer has [sinks.{name}]; put it back, or run `tidemill sinks remove {name}`"
+        );
+        Self {
+            filter: Filter::new(&common).expect("the default filter is valid"),
+            target: Arc::new(Unusable { reason, reads_history: false }),
+            kind: common.kind,
+            from: common.from,
+            on_lag: OnLag::Refuse,
+            log_bytes: None,
+            checks_target: true,
+        }
+    }
+
     /// Validates a definition. It neither connects to the target nor reads secrets.
     pub(crate) fn parse(
         name: &str,

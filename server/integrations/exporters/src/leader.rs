@@ -12,7 +12,7 @@ use tidemill_history::History;
 use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Sink, SinkPosition, Sinks, oldest_position};
 
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
-use crate::definition::{Definition, Start};
+use crate::definition::{Definition, MISSING, Start};
 use crate::exporter::{Context, Exporter};
 use crate::peers::Peers;
 use crate::rejections::Streak;
@@ -48,6 +48,8 @@ pub struct LeaderOnly {
     pub generation: i64,
     /// The time that `from = "now"` refers to, in epoch milliseconds.
     pub added_ms: i64,
+    /// See [`Checkpoint::is_protected`].
+    pub is_protected: bool,
     pub broker: Arc<Broker>,
     /// By partition.
     pub streaks: Arc<Mutex<HashMap<PartitionId, Streak>>>,
@@ -61,6 +63,7 @@ impl LeaderOnly {
             place,
             term,
             since_ms: (self.definition.from == Start::Now).then_some(self.added_ms),
+            is_protected: self.is_protected,
             state: Value::Null,
         }
     }
@@ -126,6 +129,9 @@ impl OpenSink for LeaderOnly {
         let Broker { view, state, .. } = &*self.broker;
         match (self.broker.topic(partition), view.own_term(partition)) {
             (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
+            _ if self.definition.kind == MISSING && state.checkpoint(&self.name, partition).is_none() => {
+                Duty::Excluded
+            }
             (Some(_), Some(term)) if state.may_export(&self.name, self.generation) => Duty::Run { term },
             _ => Duty::Standby(state.persisted(&self.name, partition)),
         }
@@ -180,6 +186,7 @@ struct LeaderSink {
 impl LeaderSink {
     fn store(&mut self, place: SinkPosition) {
         (self.place, self.checkpoint.place, self.checkpoint.term) = (place, place, self.term);
+        self.checkpoint.is_protected = self.of.is_protected;
         self.of.store(self.partition, &self.checkpoint);
     }
 }

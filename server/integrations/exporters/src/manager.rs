@@ -27,7 +27,7 @@ use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
 use crate::dead_letters::counts::{Gauges, LetterCount};
 use crate::dead_letters::handover::{self, Backlog};
 use crate::dead_letters::{DeadLetterStore, lines_of};
-use crate::definition::{BUILT_IN_NAMES, Definition, Unusable, check_name, merge};
+use crate::definition::{BUILT_IN_NAMES, Definition, MISSING, Unusable, check_name, merge};
 use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
 use crate::leader::{Broker, LeaderOnly};
@@ -268,7 +268,11 @@ impl Exporters {
         let view = &self.broker.view;
         match view.is_copy() {
             true => entry.cluster_id != view.cluster_id(),
-            false => !self.settings.configured.contains_key(name) && entry.is_inherited_by(view.cluster_id()),
+            false => {
+                !self.settings.configured.contains_key(name)
+                    && entry.definition != Some(Value::Null)
+                    && entry.is_inherited_by(view.cluster_id())
+            }
         }
     }
 
@@ -283,6 +287,9 @@ impl Exporters {
         let (sinks, mut entries) = (&self.broker.sinks, self.broker.state.entries());
         for (name, settings) in &self.settings.configured {
             entries.entry(name.clone()).or_default().definition = Some(settings.clone());
+        }
+        for name in self.broker.state.protected_names() {
+            entries.entry(name).or_default().definition.get_or_insert(Value::Null);
         }
         entries.retain(|_, entry| entry.definition.is_some());
         running.retain(|name, sink| {
@@ -328,15 +335,17 @@ impl Exporters {
         entry: &Entry,
         previous: Option<&Definition>,
     ) -> Result<LeaderOnly, String> {
-        let definition =
-            match (self.parse(name, entry.definition.as_ref().expect("the sink is defined")), previous) {
-                (Err(reason), Some(previous)) => {
-                    let target =
-                        Arc::new(Unusable { reason, reads_history: previous.target.reads_history() });
-                    Arc::new(Definition { target, ..previous.clone() })
-                }
-                (parsed, _) => Arc::new(parsed?),
-            };
+        let parsed = match entry.definition.as_ref().expect("the sink is defined") {
+            Value::Null => Ok(Definition::missing(name)),
+            settings => self.parse(name, settings),
+        };
+        let definition = match (parsed, previous) {
+            (Err(reason), Some(previous)) => {
+                let target = Arc::new(Unusable { reason, reads_history: previous.target.reads_history() });
+                Arc::new(Definition { target, ..previous.clone() })
+            }
+            (parsed, _) => Arc::new(parsed?),
+        };
         let sink = LeaderOnly {
             name: name.to_owned(),
             definition: Arc::clone(&definition),
@@ -346,6 +355,8 @@ impl Exporters {
             } else {
                 entry.generation
             },
+            is_protected: definition.on_lag == OnLag::Refuse
+                && (self.settings.configured.contains_key(name) || definition.kind == MISSING),
             broker: Arc::clone(&self.broker),
             streaks: Arc::default(),
         };
@@ -389,12 +400,16 @@ impl Exporters {
     /// Changes the entry of an exporter on all brokers.
     fn execute(&self, name: &str, command: SinkCommand) -> Result<(), MetadataError> {
         let view = &self.broker.view;
+        let mut configured = self.settings.configured.clone();
+        if !matches!(command, SinkCommand::Add(_)) && self.broker.state.protected_names().contains(name) {
+            configured.entry(name.to_owned()).or_default();
+        }
         let mut change = SinkChange::new(name, command);
         let author = || Author {
             broker: view.broker_id(),
             cluster_id: view.cluster_id(),
             now_ms: self.broker.clock.wall().ms(),
-            configured: &self.settings.configured,
+            configured: &configured,
         };
         self.settings.metadata.update(SINKS_ENTRY, |metadata| {
             change.content(metadata, author(), || self.unimported_entries())
@@ -406,6 +421,7 @@ impl Exporters {
     fn is_exporter(&self, name: &str) -> bool {
         self.reconcile(&mut self.lock());
         self.settings.configured.contains_key(name)
+            || self.broker.state.protected_names().contains(name)
             || self.broker.state.entry(name).is_some_and(|it| it.definition.is_some())
     }
 

@@ -3,7 +3,7 @@
 //! Each item has a version, and the higher version wins, so the order in which brokers exchange items does not matter.
 //! Once the metadata store has the definitions and commands, this state only holds a copy of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -74,6 +74,9 @@ pub struct Checkpoint {
     pub term: u64,
     /// Records before this time are not exported. It is cleared when the first later one arrives.
     pub since_ms: Option<i64>,
+    /// Whether the sink is in a configuration file, and must miss no records. It then outlasts its section.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_protected: bool,
     /// The exporter's own state.
     pub state: Value,
 }
@@ -249,6 +252,16 @@ impl SharedState {
         self.lock().sinks.iter().map(|(name, (entry, _))| (name.clone(), entry.clone())).collect()
     }
 
+    /// The sinks that have a checkpoint with [`Checkpoint::is_protected`].
+    pub(crate) fn protected_names(&self) -> BTreeSet<String> {
+        self.lock()
+            .checkpoints
+            .iter()
+            .filter(|(_, (it, _))| it.is_protected)
+            .map(|((name, _), _)| name.clone())
+            .collect()
+    }
+
     /// The entry of a sink.
     pub fn entry(&self, name: &str) -> Option<Entry> {
         self.lock().sinks.get(name).map(|(entry, _)| entry.clone())
@@ -340,7 +353,15 @@ mod tests {
         Item::Checkpoint(
             "a".into(),
             1,
-            Checkpoint { generation, stream_id, place, term: 1, since_ms: None, state: Value::Null },
+            Checkpoint {
+                generation,
+                stream_id,
+                place,
+                term: 1,
+                since_ms: None,
+                is_protected: false,
+                state: Value::Null,
+            },
         )
     }
 

@@ -109,6 +109,10 @@ fn has_valid_size(entry: &StoredEntry<'_>) -> bool {
 
 /// Receives the contents of a backed-up partition. The methods are called in the order of their declaration.
 pub(crate) trait Target {
+    /// Starts a log after `position` that leads up to the snapshot. Returns whether [`Self::entry`] wants its entries.
+    fn unexported(&mut self, _position: LogPosition) -> Result<bool, BackupError> {
+        Ok(false)
+    }
     /// Starts the snapshot, if there is one.
     fn snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), BackupError>;
     /// Adds complete rows to the snapshot.
@@ -123,6 +127,9 @@ pub(crate) trait Target {
 pub(crate) struct Discard;
 
 impl Target for Discard {
+    fn unexported(&mut self, _: LogPosition) -> Result<bool, BackupError> {
+        Ok(true)
+    }
     fn snapshot(&mut self, _: &SnapshotMeta) -> Result<(), BackupError> {
         Ok(())
     }
@@ -214,24 +221,40 @@ pub(crate) fn read_partition(
     check_formats(name, manifest)?;
     let cut = manifest.cut;
     let identity = Identity { cluster: manifest.cluster_id, partition: cut.partition.get() };
-    let mut at = match &manifest.snapshot {
+    let read_log = |mut at: LogPosition, chunks: &[Chunk], target: &mut dyn Target| {
+        for listed in chunks {
+            let bytes = chunk(store, listed, progress)?;
+            for found in entries(&bytes) {
+                let found =
+                    found.filter(|entry| entry.first_position == at.next_position && entry.term >= at.term);
+                let entry = found.ok_or_else(|| {
+                    BackupError::corrupt(&listed.object(), "it does not continue the preceding log")
+                })?;
+                let chain = at.chain.expect("the chain value is known from the start");
+                at = end_of(name, &entry.header(identity, at.index + 1, chain))?;
+                target.entry(entry)?;
+            }
+        }
+        Ok::<_, BackupError>(at)
+    };
+    let mut unexported_end = None;
+    if let Some(log) = &manifest.unexported {
+        // No replica of a restored partition has the entry before this log, so its term is never compared.
+        let (index, chain) = (log.first_index.saturating_sub(1), Some(log.chain_before));
+        let start = LogPosition { index, chain, term: log.first_term, next_position: log.first_position };
+        if target.unexported(start)? {
+            unexported_end = Some(read_log(start, &log.chunks, target)?);
+        }
+    }
+    let at = match &manifest.snapshot {
         Some(snapshot) => read_snapshot(store, name, snapshot, target, progress)?,
         None => log_start(identity),
     };
-    target.log(at)?;
-    for listed in &manifest.log {
-        let bytes = chunk(store, listed, progress)?;
-        for found in entries(&bytes) {
-            let found =
-                found.filter(|entry| entry.first_position == at.next_position && entry.term >= at.term);
-            let entry = found.ok_or_else(|| {
-                BackupError::corrupt(&listed.object(), "it does not continue the preceding log")
-            })?;
-            let chain = at.chain.expect("the chain value is known from the start");
-            at = end_of(name, &entry.header(identity, at.index + 1, chain))?;
-            target.entry(entry)?;
-        }
+    if unexported_end.is_some_and(|end| (end.index, end.chain) != (at.index, at.chain)) {
+        return Err(BackupError::corrupt(name, "the log does not lead to the snapshot"));
     }
+    target.log(at)?;
+    let at = read_log(at, &manifest.log, target)?;
     if (at.index, at.term, at.chain) != (cut.index, cut.term, Some(cut.chain)) {
         let (found, expected) = (at.index, cut.index);
         return Err(BackupError::corrupt(

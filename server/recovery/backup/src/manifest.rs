@@ -212,6 +212,17 @@ pub(crate) struct StoredSnapshot {
     pub(crate) rows: Vec<Chunk>,
 }
 
+/// The entries up to a snapshot that a lagging sink had not exported.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct UnexportedLog {
+    pub(crate) first_index: u64,
+    pub(crate) first_position: i64,
+    pub(crate) first_term: u64,
+    pub(crate) chain_before: u64,
+    pub(crate) chunks: Vec<Chunk>,
+}
+
 /// A file that is stored with a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredFile {
@@ -232,6 +243,9 @@ pub struct PartitionManifest {
     /// Where it was cut.
     pub cut: Cut,
     pub(crate) snapshot: Option<StoredSnapshot>,
+    /// Releases up to 0.5 do not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unexported: Option<UnexportedLog>,
     /// The log entries after the snapshot.
     pub(crate) log: Vec<Chunk>,
     /// The history of the partition, and with partition 1 the audit log. Release 0.2 has none.
@@ -247,7 +261,8 @@ pub struct PartitionManifest {
 impl PartitionManifest {
     pub(crate) fn chunks(&self) -> impl Iterator<Item = &Chunk> {
         let files = self.files.iter().chain(&self.documents).flat_map(|file| &file.chunks);
-        self.snapshot.iter().flat_map(|snapshot| &snapshot.rows).chain(&self.log).chain(files)
+        let log = self.unexported.iter().flat_map(|it| &it.chunks).chain(&self.log);
+        self.snapshot.iter().flat_map(|snapshot| &snapshot.rows).chain(log).chain(files)
     }
 
     /// Bytes of the snapshot, the log and the files.

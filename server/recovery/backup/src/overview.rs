@@ -224,7 +224,7 @@ pub fn clusters(store: &Store) -> Result<Vec<(Lineage, BackupId)>, BackupError> 
     Ok(clusters.into_values().collect())
 }
 
-/// Whether a backup is complete, and its cluster has no other complete one. It usually reads only two objects.
+/// Whether a backup is complete, and its cluster has no other one with all of its objects.
 ///
 /// # Errors
 /// The store cannot be read.
@@ -236,8 +236,9 @@ pub fn is_only_backup(store: &Store, id: BackupId) -> Result<bool, BackupError> 
     let Some(cluster) = cluster_of(id)? else { return Ok(false) };
     let mut others: Vec<BackupId> = ids(store)?.into_keys().filter(|other| *other != id).collect();
     others.sort_unstable_by_key(|other| other.get().abs_diff(id.get()));
+    let inventory = Inventory::of_chunks(store)?;
     for other in others {
-        if cluster_of(other)? == Some(cluster) {
+        if cluster_of(other)? == Some(cluster) && inventory.fault_of(store, other)?.is_none() {
             return Ok(false);
         }
     }

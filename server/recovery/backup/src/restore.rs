@@ -26,6 +26,8 @@ struct Writer<'a> {
     /// Moves into `log` when that is created.
     io: Option<Box<dyn Io>>,
     log: Option<Log>,
+    /// While the log before the snapshot is written: the index and the new chain value of its last entry.
+    unexported_end: Option<(u64, u64)>,
 }
 
 struct Log {
@@ -99,9 +101,17 @@ impl Writer<'_> {
 }
 
 impl Target for Writer<'_> {
+    fn unexported(&mut self, position: LogPosition) -> Result<bool, BackupError> {
+        let position = if position.index == 0 { log_start(self.identity) } else { position };
+        self.unexported_end = position.chain.map(|chain| (position.index, chain));
+        self.log(position).map(|()| true)
+    }
+
     fn snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), BackupError> {
         let directory = self.directory.join("snapshots");
-        let writer = SnapshotWriter::create(self.files, &directory, self.identity, meta);
+        let chain = self.unexported_end.take().map_or(meta.chain, |(_, chain)| chain);
+        let meta = SnapshotMeta { chain, ..meta.clone() };
+        let writer = SnapshotWriter::create(self.files, &directory, self.identity, &meta);
         self.snapshot = Some(writer.map_err(failed)?);
         Ok(())
     }
@@ -112,12 +122,17 @@ impl Target for Writer<'_> {
 
     fn log(&mut self, position: LogPosition) -> Result<(), BackupError> {
         self.finish_snapshot()?;
-        let io = self.io.take().expect("a partition has one log");
-        self.log = Some(Log::create(io, self.directory, self.identity, position)?);
+        if let Some(io) = self.io.take() {
+            self.log = Some(Log::create(io, self.directory, self.identity, position)?);
+        }
         Ok(())
     }
 
     fn entry(&mut self, entry: StoredEntry<'_>) -> Result<(), BackupError> {
+        if let Some((index, chain)) = &mut self.unexported_end {
+            *index += 1;
+            *chain = entry.header(self.identity, *index, *chain).checksum;
+        }
         self.log.as_mut().expect("entries follow a position").append(entry)
     }
 }
@@ -160,8 +175,15 @@ impl RestorePoint {
     ) -> Result<(), BackupError> {
         let partition = PartitionId::of(identity.partition);
         let files = io.files();
-        let mut writer =
-            Writer { files: &*files, directory, identity, snapshot: None, io: Some(io), log: None };
+        let mut writer = Writer {
+            files: &*files,
+            directory,
+            identity,
+            snapshot: None,
+            io: Some(io),
+            log: None,
+            unexported_end: None,
+        };
         let at = self.read_partition(store, partition, &mut writer, progress)?;
         if at.index == 0 {
             // The partition was just created and has no entries yet. Its new Raft group needs a non-empty log.

@@ -201,6 +201,13 @@ impl RestorePoint {
         if let (RestoreTarget::Time(..), Some(time_ms)) = (wanted, time_ms) {
             check_deletions(&archive, (id, &restore_point.complete), time_ms)?;
         }
+        if wanted == RestoreTarget::Latest
+            && let Some(fork) = archive.fork_since(store, &restore_point.complete)?
+        {
+            return Err(BackupError::Unusable(format!(
+                "{fork}; pass a time to --to, or choose the later branch with `tidemill backup restore {id} --to latest`"
+            )));
+        }
         if !matches!(wanted, RestoreTarget::Time(..)) {
             for cut in &restore_point.complete.cuts {
                 restore_point

@@ -1,5 +1,6 @@
-//! Uploads a running partition: its newest snapshot, and the log from there to the cut.
+//! Uploads a running partition: its newest snapshot, and the log up to the cut from there, or from a lagging sink.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +17,7 @@ use crate::chunk::{Sender, send_all};
 use crate::content::put_entry;
 use crate::key::hex;
 use crate::limits::BACKUP_LOG_BYTES_MAX;
-use crate::manifest::{Chunk, FORMAT, StoredSnapshot};
+use crate::manifest::{Chunk, FORMAT, StoredSnapshot, UnexportedLog};
 use crate::{BackupError, Cut, PartitionManifest, Store};
 
 /// The data of a partition that is being backed up. It pins the snapshots and the log until it is dropped.
@@ -27,6 +28,8 @@ pub struct Source {
     cut: Cut,
     /// Newest first.
     snapshots: Vec<OpenSnapshot>,
+    /// The first entry that a sink with backpressure has not exported.
+    first_unexported: u64,
     hold: LogHold,
 }
 
@@ -52,8 +55,9 @@ impl Source {
             let reason = "no snapshot is recent enough for the retained log; try again";
             return Err(BackupError::local(format!("{partition}: {reason}")));
         }
-        hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1));
-        Ok(Self { files, journal, cluster_id, cut, snapshots, hold })
+        let first_unexported = journal.first_needed_index().unwrap_or(u64::MAX);
+        hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1).min(first_unexported));
+        Ok(Self { files, journal, cluster_id, cut, snapshots, first_unexported, hold })
     }
 
     /// Includes the log after this entry, if the partition still has it. A restored history continues from there.
@@ -116,13 +120,24 @@ pub fn upload(
         }
     }
     let first = snapshot.as_ref().map_or(1, |snapshot: &StoredSnapshot| snapshot.index + 1);
-    let log = send_log(store, source, first, progress)?;
+    let log = send_log(store, source, first..=source.cut.index, progress)?;
+    let unexported = match (source.first_unexported < first)
+        .then(|| send_unexported(store, source, first - 1, progress))
+    {
+        // The sink cannot read such entries either.
+        Some(Err(error)) if error.is_local() => {
+            tracing::error!("{error}; the backup lacks records that a lagging sink has not exported");
+            None
+        }
+        sent => sent.transpose()?,
+    };
     Ok(PartitionManifest {
         format: FORMAT,
         log_format: LOG_FORMAT,
         cluster_id: source.cluster_id,
         cut: source.cut,
         snapshot,
+        unexported,
         log,
         files: Vec::new(),
         documents: Vec::new(),
@@ -181,18 +196,37 @@ fn send_rows(slice: &[u8], sender: &mut Sender<'_>) -> Result<(), BackupError> {
     Ok(())
 }
 
+fn send_unexported(
+    store: &Store,
+    source: &Source,
+    last: u64,
+    progress: &Progress,
+) -> Result<UnexportedLog, BackupError> {
+    let (mut reader, first_index) = (source.journal.reader(), source.first_unexported);
+    reader.seek_index(first_index).map_err(|error| source.failed(error))?;
+    let first = reader.next().map_err(|error| source.failed(error))?;
+    let first = first.ok_or_else(|| source.failed(format!("entry {first_index} is missing")))?.header;
+    Ok(UnexportedLog {
+        first_index,
+        first_position: first.first_position,
+        first_term: first.term,
+        chain_before: first.chain_before,
+        chunks: send_log(store, source, first_index..=last, progress)?,
+    })
+}
+
 fn send_log(
     store: &Store,
     source: &Source,
-    first: u64,
+    indexes: RangeInclusive<u64>,
     progress: &Progress,
 ) -> Result<Vec<Chunk>, BackupError> {
     let cut = source.cut;
     send_all(store, progress, |sender| {
         let mut head = Vec::new();
         let mut reader = source.journal.reader();
-        reader.seek_index(first).map_err(|error| source.unreadable(error))?;
-        for index in first..=cut.index {
+        reader.seek_index(*indexes.start()).map_err(|error| source.unreadable(error))?;
+        for index in indexes {
             progress.check()?;
             let entry = reader.next().map_err(|error| source.unreadable(error))?;
             let entry = entry.ok_or_else(|| source.failed(format!("entry {index} is missing")))?;

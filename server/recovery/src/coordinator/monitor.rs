@@ -203,7 +203,11 @@ impl Coordinator {
         if watch.divergence.has_foreign_write(&stored, journal.as_ref(), is_alone) {
             watch.other_writers.note_copy(now_ns);
         }
-        let other_writer = watch.other_writers.observe(stored.other_writers(&store)?, now_ns);
+        let advice = "restore them with `tidemill backup restore --to TIME`, or continue without them with `tidemill backup create`";
+        let other_writer = match watch.other_writers.observe(stored.other_writers(&store)?, now_ns) {
+            None => stored.fork(&store)?.map(|fork| format!("{fork}; {advice}")),
+            writer => writer,
+        };
         if self.activity_of_original(&store, &stored)?.is_some_and(|(has_continued, _)| has_continued) {
             return Err(BackupError::Unusable(format!(
                 "this restored cluster makes no backups, because its original has written to {store} since the restore; give it \

@@ -19,6 +19,7 @@
 //!    partition that a restore needs.
 
 mod archiver;
+mod branches;
 mod clock_error;
 mod divergence;
 mod documents;

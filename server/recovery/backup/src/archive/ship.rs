@@ -88,6 +88,14 @@ impl StoreContents {
         parent.map(activity).transpose()
     }
 
+    /// Describes the commands that were archived since the newest backup, and that the cluster has lost.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn fork(&self, store: &Store) -> Result<Option<String>, BackupError> {
+        self.bases.first().map_or(Ok(None), |(_, newest)| self.archive.fork_since(store, newest))
+    }
+
     /// Whether there is a base backup for the archived log to continue.
     pub fn has_base(&self) -> bool {
         !self.bases.is_empty()
