@@ -403,7 +403,8 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             "nodeId": identity.node_id, "clusterSize": identity.cluster_size, "brokers": brokers,
             "replicationFactor": identity.replication_factor, "partitions": identity.partitions,
             "withData": restored.with_data, "withoutData": restored.without_data, "topics": topics,
-            "replacesOriginal": restore.replaces_original, "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
+            "replacesOriginal": restore.replaces_original,
+            "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
         });
         json::print(data);
         return Ok(());

@@ -118,7 +118,8 @@ fn with_clear_topics(settings: Value) -> Result<Value, CliError> {
     match variable.or(crate::profile::read()?.remove("topic")) {
         Some(topic) if settings.get("topics").or(settings.get("tenants")).is_none() => {
             Err(CliError::invalid(format!(
-                "TIDEMILL_TOPIC or the profile names the topic {topic}, but the sink would export all topics; add --topics {topic}, \
+                "TIDEMILL_TOPIC or the profile names the topic {topic}, but the sink would export all topics; \
+                 add --topics {topic}, \
              or --set topics=[] for all"
             )))
         }

@@ -42,8 +42,8 @@ pub struct Declaration {
 /// A default is written as in the file. If it has to be computed, omit it, and end the first paragraph of the doc comment with
 /// `[default: ...]`. A `bool` can be given without a value, and a `Vec` is separated by commas.
 ///
-/// An entry `machine kept name as Type` is an ordinary field whose type has an `or` method. With `nested` in place of the scope, the
-/// type is another struct of settings, whose entries have their own scopes.
+/// An entry `machine kept name as Type` is an ordinary field whose type has an `or` method. With `nested` in place of the
+/// scope, the type is another struct of settings, whose entries have their own scopes.
 #[macro_export]
 macro_rules! settings {
     (@declare nested kept $name:ident [] $other:ty) => { <$other>::declarations() };

@@ -315,7 +315,7 @@ def compacted():
         return {"p.bpmn": bpmn(START, element("exclusiveGateway", "g", default="g-end"), call("c", "child"), END,
                                flows="start g end, g c", conditions={"g-c": condition})}
 
-    with Broker(flags=["--log-retention-bytes", "1MiB", "--snapshot-log-bytes", "1MiB", "--backup-log"], partitions=1, start=False) as broker:
+    with Broker(flags=["--log-retention-bytes", "1MiB", "--snapshot-log-bytes", "1MiB"], partitions=1, start=False) as broker:
         store = f"file://{broker.directory}/backups"
         broker.flags += ["--backup-store", store]
         broker.start()
@@ -327,6 +327,7 @@ def compacted():
         eventually("the compaction", lambda: broker.create("filler", {"text": "x" * 1_000_000}) and first not in str(broker.record_page(1, 0)[:50])
                    and json.loads(broker.record_page(1, 0)[0])["position"] > 200)
         broker.run("backup", "create")
+        broker.run("config", "set", "backup-log", "true")
         keys = [broker.create("p", {"amount": amount}) for amount in (2, 6)]
         since = broker.find("process-instances", processInstanceKey=keys[0])[0]["startDate"]
         harmless = model("camunda.vars.env.limit < amount")

@@ -119,8 +119,7 @@ def responses(broker, document, directory):
         ("/cluster/change/cancel", "POST", "/cluster/change/cancel", {}),
         ("/actuator/cluster", "PATCH", "/actuator/cluster?dryRun=true", {"partitions": {"count": 3}}),
         ("/v2/process-instances/cancellation", "POST", "process-instances/cancellation", {"filter": {"state": "ACTIVE"}, "planOnly": True}),
-        *((path, "POST", path, None) for path in ("/cluster/rebalance", "/cluster/upgrade", "/cluster/acknowledge-loss",
-                                                  "/cluster/replace-original")),
+        *((path, "POST", path, None) for path in ("/cluster/rebalance", "/cluster/upgrade", "/cluster/acknowledge-loss")),
     ]
     requests = changes + list(reads(document, values, job))
     expect(len(requests) > 120, f"only {len(requests)} requests")

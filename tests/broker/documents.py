@@ -134,7 +134,7 @@ def standalone():
         text = broker.run("document", "upload", file, "--id", "from-cli").stdout
         broker.run("document", "download", text, copy)
         envelope = broker.run("document", "upload", file, "--output", "json").stdout
-        broker.run("document", "delete", envelope)
+        broker.run("document", "delete", envelope, "--yes")
         same((copy.read_bytes(), json.loads(text)["metadata"]["contentType"]), (large[:999], "application/pdf"))
         same(client.submit("/batch", *[form_part("files", b"", "many")] * 100).status, 201)
         listed = broker.run("document", "list").stdout

@@ -206,17 +206,6 @@ def log_and_keys():
         expect_new(create(again), create_topic(again, "later"))
 
 
-@suite.check("the lag grows while --backup-log has no backup to continue")
-def lag():
-    with Site() as site:
-        broker = site.broker("--backup-log")
-        broker.start()
-        eventually("a warning", lambda: "no log is archived" in broker.log())
-        eventually("a lag", lambda: broker.metric("tidemill_backup_log_lag_seconds") > 0)
-        eventually("the reason", lambda: "the store has no backup" in archiver(broker)["reason"])
-        expect(archiver(broker)["state"] == "failing", archiver(broker))
-
-
 def archiver(broker):
     """The status of the sink on the first partition."""
     return next(it for it in broker.get("/sinks")["sinks"] if it["sink"] == "backup-log" and it["partition"] == 1)

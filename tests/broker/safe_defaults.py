@@ -9,7 +9,7 @@ import time
 from tests.broker.documents import Documents
 from tests.broker.rest_connector import Mock, Tasks, connectors
 from tests.harness import PASSWORD, PROCESSES, Broker, Suite, contains, eventually, expect, same, temporary_directory, tidemill
-from tests.sinks.exports import add, wait_for_failure, wait_until_exported
+from tests.sinks.exports import add, dead_letters, wait_for_failure, wait_until_exported
 from tests.sinks.targets import Directory, Receiver
 
 suite = Suite("safe_defaults")
@@ -104,6 +104,7 @@ def lost_documents():
             reference = client.upload(b"first", "?documentId=invoice")
             broker.run("backup", "create", 1)
             store.rename(away)
+            contains(broker.run("document", "upload", __file__, check=False).stderr, "has lost its contents")
             broker.fails("has lost its contents", "backup", "create", 2)
             broker.fails("has lost its contents", "status")
             shutil.rmtree(store, ignore_errors=True)
@@ -125,7 +126,9 @@ def lagging_backup(folder, receiver, has_exported, **options):
     with Broker(partitions=1, flags=flags, **options) as broker:
         broker.run("deploy", PROCESSES / "straight.bpmn")
         if has_exported:
+            receiver.respond = lambda body, _: (400, {}) if "rejected" in str(body) else None
             add(broker, "hook", receiver.settings())
+            broker.create("straight", {"text": "rejected"})
             wait_until_exported(broker, "hook", 1)
         receiver.kill()
         if not has_exported:
@@ -161,6 +164,7 @@ def forgotten_sink():
             broker.run("topic", "create", "orders")
             broker.run("deploy", PROCESSES / "straight.bpmn", "--topic", "orders")
             wait_until_exported(broker, "out", 2)
+            eventually("the registration", lambda: "retention" in (broker.data_dir / "sinks/state.json").read_text())
             for is_removed in (False, True):
                 broker.stop()
                 broker.flags = []
@@ -178,6 +182,30 @@ def forgotten_sink():
             broker.stop()
             broker.start()
             broker.run("topic", "delete", "orders", "--yes")
+
+
+@suite.check("a restored cluster knows its configured sinks, their start and their dead letters")
+def restored_sinks():
+    with temporary_directory() as folder:
+        receiver, flags = Receiver(folder), ["--config", folder / "tidemill.toml"]
+        flags[1].write_text(f'[sinks.out]\ntype = "webhook"\nurl = "{receiver.url}"\nfrom = "now"\n'
+                            f'secret = {{ file = "{receiver.secret_file}" }}\n')
+        receiver.respond = lambda body, _: (400, {}) if "rejected" in str(body) else None
+        with Broker(partitions=1, flags=[*flags, "--backup-store", f"file://{folder}/backups"]) as broker:
+            broker.run("deploy", PROCESSES / "straight.bpmn")
+            broker.create("straight", {"text": "rejected"})
+            wait_until_exported(broker, "out", 1)
+            letters = eventually("the letters", lambda: dead_letters(broker, "out"))
+            receiver.kill()
+            key = broker.create("straight")
+            eventually("the registration", lambda: "retention" in (broker.data_dir / "sinks/state.json").read_text())
+            broker.run("backup", "create", 1)
+        with restored(folder, 1, "--replace-original") as broker:
+            wait_for_failure(broker, "out", "[sinks.out]")
+            same(dead_letters(broker, "out"), letters)
+        with restored(folder, 1, "--replace-original", flags=flags):
+            receiver.start()
+            eventually("the backlog", lambda: key in {str(it["key"]) for it in receiver.read()})
 
 
 @suite.check("an older copy of a disk is reported until the next backup, and the latest state is not guessed")

@@ -137,13 +137,13 @@ def rendered_secrets():
     same(generated(render(chart.SWITCHES["open"], "--is-upgrade")), set())
 
 
-@suite.check("a store with the chart's key enables the archive, the schedule and the retention")
+@suite.check("a store with the chart's key enables the retention")
 def backups():
     def of_backups(given, **values):
         return {name: value for name, value in settings({"settings": given, **values}).items() if name.startswith("backup-")}
 
     store = {"backup-store": "s3://backups/prod"}
-    defaults = {"backup-log": True, "backup-interval-seconds": 3600, "backup-retention-seconds": 7 * 86_400}
+    defaults = {"backup-retention-seconds": 7 * 86_400}
     defaults |= store | {"backup-key-file": "/etc/tidemill/backup-key/backup.key"}
     same(of_backups({}), {})
     same(of_backups(store), defaults)

@@ -1,4 +1,4 @@
-"""Restores a backup that has the log of a lagging sink. `--record BINARY` replaces the archive."""
+"""Restores a backup that has the log and the dead letters of a lagging sink. `--record BINARY` replaces the archive."""
 
 import json
 import sys
@@ -6,9 +6,9 @@ import tarfile
 from pathlib import Path
 
 from tests.broker.safe_defaults import lagging_backup, restored
-from tests.harness import Suite, eventually, temporary_directory
+from tests.harness import Suite, contains, eventually, temporary_directory
 from tests.released.released import HERE, unpack
-from tests.sinks.exports import add
+from tests.sinks.exports import add, dead_letters
 from tests.sinks.targets import Receiver
 
 ARCHIVE = "0.6-unexported-log"
@@ -29,6 +29,7 @@ def opens():
         unpack(ARCHIVE, folder)
         keys, receiver = set(json.loads((folder / "keys.json").read_text())), Receiver(folder)
         with restored(folder, 1, flags=["--sink-dir", folder]) as broker:
+            contains(str(dead_letters(broker, "hook")), "rejected")
             add(broker, "hook", receiver.settings())
             eventually("all instances", lambda: keys <= {str(it["key"]) for it in receiver.read()})
 

@@ -1,4 +1,5 @@
-//! `tidemill cluster reset-clock`, `acknowledge-loss` and `replace-original`, which end the problems that only an operator can judge.
+//! `tidemill cluster reset-clock`, `acknowledge-loss` and `replace-original`, which end the problems that only an operator
+//! can judge.
 
 use serde_json::json;
 use tidemill_api::Message;

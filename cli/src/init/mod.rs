@@ -137,7 +137,9 @@ fn explained(text: &str) -> String {
 /// The default if it is a value, otherwise something that the setting accepts.
 fn example(name: &str, argument: &Arg) -> String {
     let help = help(argument);
-    let default = split_default(&help).1.and_then(|default| default.split([',', ';']).next());
+    let default = split_default(&help).1.and_then(|default| {
+        default.trim_start_matches("that of the cluster, else ").split([',', ';']).next()
+    });
     // Others are explanations: "one per core", "--peer-addr".
     let default =
         default.filter(|text| !text.contains(' ') && !text.starts_with("--") && *text != "disabled");
@@ -189,7 +191,7 @@ mod tests {
             assert_eq!(table.keys().collect::<Vec<_>>(), [name], "{line}");
         }
         assert!(text.contains("#grpc-addr = \"127.0.0.1:26500\"\n"), "{text}");
-        assert!(text.contains("#history-days = 30\n"), "{text}");
+        assert!(text.contains("#history-days = 36500\n"), "{text}");
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH + 20), "{text}");
     }
 

@@ -66,7 +66,8 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
     if let Some(name) = field.strip_prefix("var.") {
         let test = variable_test(text, operator).ok_or_else(|| {
             format!(
-                "the value in '{condition}' is ambiguous: write a number as in 10000 or 1.2500, true, false, null, or a text in double quotes, \
+                "the value in '{condition}' is ambiguous: write a number as in 10000 or 1.2500, true, false, null, \
+                 or a text in double quotes, \
                  as in '{field}{sign}{}'",
                 json!(text)
             )

@@ -69,18 +69,13 @@ impl Lineage {
         self.replaces_parent.unwrap_or(self.standby_of.is_some())
     }
 
-    /// Checks that it may write to a target, and describes the refusal otherwise. `owner` is the JSON of the lineage that
-    /// has claimed the target.
-    ///
-    /// # Errors
-    /// The owner is an unrelated cluster, or unreadable.
-    pub fn check_owner(&self, owner: &str) -> Result<(), String> {
+    /// Why it must not write to a target, if there is a reason. `owner` is the JSON of the lineage that has claimed the target.
+    pub fn refusal_by(&self, owner: &str) -> Option<String> {
         match serde_json::from_str(owner).map(|owner| self.foreign_owner(&[owner])) {
-            Ok(None) => Ok(()),
-            Ok(Some(owner)) => {
-                Err(format!("belongs to cluster {owner:016x}, but this is cluster {:016x}", self.id))
-            }
-            Err(_) => Err("has an unreadable record of its owner".to_owned()),
+            Ok(other) => other.map(|owner| {
+                format!("belongs to cluster {owner:016x}, but this is cluster {:016x}", self.id)
+            }),
+            Err(_) => Some("has an unreadable record of its owner".to_owned()),
         }
     }
 

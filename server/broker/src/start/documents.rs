@@ -52,7 +52,7 @@ pub(crate) fn start(
         let (external, now_ms) = (options.document_store.as_ref(), clock.wall().ms());
         let location = external.or(Some(&local).filter(|_| !directory.has_peers()));
         check_relocation(directory.path(), &local, location, now_ms)
-            .map_err(|it| Fatal::new(ExitCode::Configuration, it))?;
+            .map_err(|it| Fatal::new(ExitCode::Configuration, it.to_string()))?;
     }
     match &options.document_store {
         Some(location) => start(location.clone()).map(Ok).map_err(|error| {

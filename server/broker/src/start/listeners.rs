@@ -223,7 +223,9 @@ pub(super) fn open(
         ),
         records: Arc::new(records),
         documents: wiring.documents,
-        check_exported: Arc::new(move |topic, is_forced| exporters.check_exported(topic, is_forced)),
+        check_exported: Arc::new(move |topic, is_forced| {
+            exporters.check_exported(topic, is_forced).map_err(|it| it.to_string())
+        }),
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
         audit: audit.map(|it| Arc::new(AuditSearch(it)) as _),
     };

@@ -113,7 +113,10 @@ fn the_safest_vote_applies() {
         let [first, second, third] = votes.map(|value| [(name, value)]);
         assert_eq!(Cluster::new(&[&first, &second, &third]).get(name), (expected.to_owned(), true));
     }
-    assert_eq!(Cluster::new(&[&[("history-days", "1")], &[], &[]]).get("history-days"), ("30".into(), true));
+    assert_eq!(
+        Cluster::new(&[&[("history-days", "1")], &[], &[]]).get("history-days"),
+        ("36500".into(), true)
+    );
 }
 
 /// The model: a value falls only when every broker has a lower flag, or to the default when a flag below it is removed.
@@ -123,13 +126,13 @@ fn random_restarts_and_lost_disks_weaken_nothing_by_omission() {
         let mut random = Random::new(seed);
         let count = 1 + 2 * random.below(2) as usize;
         let mut cluster = Cluster::new(&vec![&[][..]; count]);
-        let (mut flags, mut expected) = (vec![None; count], 30);
+        let (mut flags, mut expected) = (vec![None; count], 36_500);
         for _ in 0..12 {
             let broker = random.below(count as u64) as usize;
             let is_wiped = count > 1 && random.below(4) == 0;
-            let given = [None, None, Some(7), Some(30), Some(90)][random.below(5) as usize];
-            let is_removed = given.is_none() && flags[broker].is_some() && !is_wiped && expected < 30;
-            flags[broker] = given.or(is_removed.then_some(30));
+            let given = [None, None, Some(7), Some(36_500), Some(40_000)][random.below(5) as usize];
+            let is_removed = given.is_none() && flags[broker].is_some() && !is_wiped && expected < 36_500;
+            flags[broker] = given.or(is_removed.then_some(36_500));
             expected = flags.iter().map(|it| it.unwrap_or(expected)).max().unwrap();
             cluster.records[broker].take_if(|_| is_wiped);
             let text = given.map(|it| it.to_string());
@@ -180,7 +183,7 @@ fn a_broker_without_partition_1_does_not_shorten_the_retention() {
     cluster.start(0, &[("history-days", "1")], "Z");
     assert!(cluster.settings(0).current().is_pending && cluster.settings(0).record().is_none());
     cluster.settings(0).set_knowledge(Knowledge::Enough);
-    assert_eq!(cluster.settings(0).current().history_days, 30);
+    assert_eq!(cluster.settings(0).current().history_days, 36_500);
 }
 
 #[test]

@@ -55,9 +55,11 @@ pub fn check_relocation(
     local: &Location,
     new: Option<&Location>,
     now_ms: i64,
-) -> Result<(), String> {
+) -> Result<(), DocumentError> {
     let path = data_dir.join(FILE);
-    let unusable = |error: &dyn std::fmt::Display| format!("cannot use {}: {error}", path.display());
+    let unusable = |error: &dyn std::fmt::Display| {
+        DocumentError::NoStore(format!("cannot use {}: {error}", path.display()))
+    };
     let recorded = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => None,
         text => {
@@ -85,11 +87,13 @@ pub fn check_relocation(
         None => Some(format!("the documents were in {old}, which cannot be read")),
     };
     match (reason, &recorded) {
-        (Some(reason), None) => Err(format!("{reason}; move all its files to {target}")),
-        (Some(reason), Some(_)) => Err(format!(
+        (Some(reason), None) => {
+            Err(DocumentError::NoStore(format!("{reason}; move all its files to {target}")))
+        }
+        (Some(reason), Some(_)) => Err(DocumentError::NoStore(format!(
             "{reason}; set --document-store to it, or copy all its files to {target}; to give them up, delete {}",
             path.display()
-        )),
+        ))),
         (None, Some(_)) if new.is_none_or(|it| it == local) => {
             std::fs::remove_file(&path).map_err(|it| unusable(&it))
         }

@@ -371,6 +371,10 @@ impl Documents {
         if !inserted? {
             return Err(DocumentError::AlreadyExists(document.id));
         }
+        // The volume may have been unmounted since the last sweep.
+        if let Location::Folder(_) = self.settings.location {
+            self.recheck_owner()?;
+        }
         self.note_change(&document.description_name()).map(|()| document)
     }
 

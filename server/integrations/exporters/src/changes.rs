@@ -140,7 +140,7 @@ impl SinkChange {
                 let definition = Some(definition.clone());
                 Entry { generation: now_ms, definition, cluster_id, ..Entry::default() }
             }
-            _ if !exists => return Err(format!("sink '{name}' does not exist")),
+            _ if !exists && old.stand_in().is_none() => return Err(format!("sink '{name}' does not exist")),
             SinkCommand::Change { from, .. } if old.definition.as_ref() != Some(from) => {
                 return Err(format!("sink '{name}' was changed at the same time; try again"));
             }

@@ -88,22 +88,29 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Stands in for a sink whose section is missing. It fails, so that its records are retained.
-    pub(crate) fn missing(name: &str) -> Self {
-        let common: Common =
-            options(serde_json::json!({"type": MISSING})).expect("the other settings have defaults");
+    /// The settings of the sink that stands in for one with these settings; `None` if it may skip records.
+    pub(crate) fn stand_in(settings: &Value) -> Option<Value> {
+        let kept = ["from", "log-bytes", "topics", "tenants"]
+            .into_iter()
+            .filter_map(|key| Some((key, settings.get(key)?.clone())));
+        (settings["on-lag"] != "skip").then(|| Value::from_iter(kept.chain([("type", MISSING.into())])))
+    }
+
+    /// A sink whose section is missing. It fails, so that its records are retained.
+    pub(crate) fn missing(name: &str, settings: &Value) -> Result<Self, String> {
+        let common: Common = options(settings.clone())?;
         let reason = format!(
             "the configuration file no longer has [sinks.{name}]; put it back, or run `tidemill sinks remove {name}`"
         );
-        Self {
-            filter: Filter::new(&common).expect("the default filter is valid"),
+        Ok(Self {
+            filter: Filter::new(&common)?,
             target: Arc::new(Unusable { reason, reads_history: false }),
             kind: common.kind,
             from: common.from,
             on_lag: OnLag::Refuse,
-            log_bytes: None,
+            log_bytes: common.log_bytes.map(|size| size.0),
             checks_target: true,
-        }
+        })
     }
 
     /// Validates a definition. It neither connects to the target nor reads secrets.

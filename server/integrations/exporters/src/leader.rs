@@ -12,7 +12,7 @@ use tidemill_history::History;
 use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Sink, SinkPosition, Sinks, oldest_position};
 
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
-use crate::definition::{Definition, MISSING, Start};
+use crate::definition::{Definition, Start};
 use crate::exporter::{Context, Exporter};
 use crate::peers::Peers;
 use crate::rejections::Streak;
@@ -48,8 +48,6 @@ pub struct LeaderOnly {
     pub generation: i64,
     /// The time that `from = "now"` refers to, in epoch milliseconds.
     pub added_ms: i64,
-    /// See [`Checkpoint::is_protected`].
-    pub is_protected: bool,
     pub broker: Arc<Broker>,
     /// By partition.
     pub streaks: Arc<Mutex<HashMap<PartitionId, Streak>>>,
@@ -57,13 +55,14 @@ pub struct LeaderOnly {
 
 impl LeaderOnly {
     fn first_checkpoint(&self, place: SinkPosition, term: u64) -> Checkpoint {
+        let configured = self.broker.state.entry(&self.name).and_then(|entry| entry.configured);
+        let added_ms = configured.map_or(self.added_ms, |it| it.since_ms.min(self.added_ms));
         Checkpoint {
             generation: self.generation,
             stream_id: self.broker.clock.wall().ms(),
             place,
             term,
-            since_ms: (self.definition.from == Start::Now).then_some(self.added_ms),
-            is_protected: self.is_protected,
+            since_ms: (self.definition.from == Start::Now).then_some(added_ms),
             state: Value::Null,
         }
     }
@@ -129,9 +128,6 @@ impl OpenSink for LeaderOnly {
         let Broker { view, state, .. } = &*self.broker;
         match (self.broker.topic(partition), view.own_term(partition)) {
             (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
-            _ if self.definition.kind == MISSING && state.checkpoint(&self.name, partition).is_none() => {
-                Duty::Excluded
-            }
             (Some(_), Some(term)) if state.may_export(&self.name, self.generation) => Duty::Run { term },
             _ => Duty::Standby(state.persisted(&self.name, partition)),
         }
@@ -186,7 +182,6 @@ struct LeaderSink {
 impl LeaderSink {
     fn store(&mut self, place: SinkPosition) {
         (self.place, self.checkpoint.place, self.checkpoint.term) = (place, place, self.term);
-        self.checkpoint.is_protected = self.of.is_protected;
         self.of.store(self.partition, &self.checkpoint);
     }
 }

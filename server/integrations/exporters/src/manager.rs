@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidemill_cluster::peer_rpc::PeerRpc;
-use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter};
+use tidemill_cluster::{ClusterView, Metadata, MetadataError, MetadataWriter};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::RealFiles;
@@ -34,7 +34,7 @@ use crate::leader::{Broker, LeaderOnly};
 use crate::limits::LOG_BYTES_MIN;
 use crate::peers::Peers;
 use crate::replay::{self, LetterListing, ReplayStep};
-use crate::state::{Entries, Entry, SINKS_ENTRY, SharedState, encode};
+use crate::state::{Configured, Entries, Entry, SINKS_ENTRY, SharedState, encode};
 use crate::targets::Environment;
 
 /// How often the state is saved and sent to the peers. This much may be exported again after a crash.
@@ -171,7 +171,7 @@ impl Exporters {
         });
         exporters.broker.peers.exporters.get_or_init(|| Arc::downgrade(&exporters));
         exporters.reconcile(&mut exporters.lock());
-        let (mut last_error, mut is_due) = (None, false);
+        let (mut last_error, mut is_due, mut is_registered) = (None, false, false);
         let task = Task::start_for("exporters", &exporters, move |exporters| {
             if exporters.lock().is_none() {
                 return Next::Done;
@@ -188,6 +188,7 @@ impl Exporters {
                 exporters.broker.peers.push();
                 exporters.import();
             }
+            is_registered = is_registered || exporters.register_configured();
             Next::After(SYNC_INTERVAL)
         });
         task.map_err(Thread)?;
@@ -270,7 +271,7 @@ impl Exporters {
             true => entry.cluster_id != view.cluster_id(),
             false => {
                 !self.settings.configured.contains_key(name)
-                    && entry.definition != Some(Value::Null)
+                    && entry.stand_in().is_none()
                     && entry.is_inherited_by(view.cluster_id())
             }
         }
@@ -288,8 +289,8 @@ impl Exporters {
         for (name, settings) in &self.settings.configured {
             entries.entry(name.clone()).or_default().definition = Some(settings.clone());
         }
-        for name in self.broker.state.protected_names() {
-            entries.entry(name).or_default().definition.get_or_insert(Value::Null);
+        for entry in entries.values_mut().filter(|entry| entry.definition.is_none()) {
+            entry.definition = entry.stand_in().cloned();
         }
         entries.retain(|_, entry| entry.definition.is_some());
         running.retain(|name, sink| {
@@ -336,7 +337,7 @@ impl Exporters {
         previous: Option<&Definition>,
     ) -> Result<LeaderOnly, String> {
         let parsed = match entry.definition.as_ref().expect("the sink is defined") {
-            Value::Null => Ok(Definition::missing(name)),
+            settings if settings["type"] == MISSING => Definition::missing(name, settings),
             settings => self.parse(name, settings),
         };
         let definition = match (parsed, previous) {
@@ -355,8 +356,6 @@ impl Exporters {
             } else {
                 entry.generation
             },
-            is_protected: definition.on_lag == OnLag::Refuse
-                && (self.settings.configured.contains_key(name) || definition.kind == MISSING),
             broker: Arc::clone(&self.broker),
             streaks: Arc::default(),
         };
@@ -397,19 +396,38 @@ impl Exporters {
         }
     }
 
+    /// Records the sinks of the configuration file in the metadata, and thus in backups. Returns whether that is done.
+    fn register_configured(&self) -> bool {
+        let view = &self.broker.view;
+        let register = |mut entries: Entries| {
+            for (name, settings) in &self.settings.configured {
+                let configured = &mut entries.entry(name.clone()).or_default().configured;
+                let since_ms = configured.as_ref().map_or(self.started_ms, |it| it.since_ms);
+                *configured = Some(Configured { since_ms, retention: Definition::stand_in(settings) });
+            }
+            entries
+        };
+        if self.settings.configured.is_empty() || view.map().is_isolated() {
+            return true;
+        }
+        let known = self.broker.state.entries();
+        let change = |metadata: &Metadata| {
+            Ok(encode(&register(entries_in(metadata, view.cluster_id(), || self.unimported_entries())?)))
+        };
+        self.broker.state.is_current()
+            && (register(known.clone()) == known
+                || self.settings.metadata.update(SINKS_ENTRY, change).is_ok())
+    }
+
     /// Changes the entry of an exporter on all brokers.
     fn execute(&self, name: &str, command: SinkCommand) -> Result<(), MetadataError> {
         let view = &self.broker.view;
-        let mut configured = self.settings.configured.clone();
-        if !matches!(command, SinkCommand::Add(_)) && self.broker.state.protected_names().contains(name) {
-            configured.entry(name.to_owned()).or_default();
-        }
         let mut change = SinkChange::new(name, command);
         let author = || Author {
             broker: view.broker_id(),
             cluster_id: view.cluster_id(),
             now_ms: self.broker.clock.wall().ms(),
-            configured: &configured,
+            configured: &self.settings.configured,
         };
         self.settings.metadata.update(SINKS_ENTRY, |metadata| {
             change.content(metadata, author(), || self.unimported_entries())
@@ -421,8 +439,11 @@ impl Exporters {
     fn is_exporter(&self, name: &str) -> bool {
         self.reconcile(&mut self.lock());
         self.settings.configured.contains_key(name)
-            || self.broker.state.protected_names().contains(name)
-            || self.broker.state.entry(name).is_some_and(|it| it.definition.is_some())
+            || self
+                .broker
+                .state
+                .entry(name)
+                .is_some_and(|it| it.definition.is_some() || it.stand_in().is_some())
     }
 
     /// Adds an exporter.

@@ -3,7 +3,7 @@
 //! Each item has a version, and the higher version wins, so the order in which brokers exchange items does not matter.
 //! Once the metadata store has the definitions and commands, this state only holds a copy of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -52,9 +52,27 @@ pub struct Entry {
     /// The cluster that has added or resumed it; 0 if that is unknown.
     #[serde(default)]
     pub cluster_id: u64,
+    /// What the cluster knows of a sink that a configuration file defines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configured: Option<Configured>,
+}
+
+/// The facts about a configured sink that have to outlast its section, and the disks.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Configured {
+    /// When a broker first started with it, epoch ms.
+    pub since_ms: i64,
+    /// For a sink with backpressure, the settings that determine which log is retained for it.
+    pub retention: Option<Value>,
 }
 
 impl Entry {
+    /// The settings of the sink that stands in for this one while its section is missing.
+    pub fn stand_in(&self) -> Option<&Value> {
+        self.configured.as_ref()?.retention.as_ref()
+    }
+
     /// Whether the definition comes from a backup of another cluster. This cluster may be a test copy, so the sink must not
     /// export until an operator has decided where to.
     pub fn is_inherited_by(&self, cluster_id: u64) -> bool {
@@ -74,9 +92,6 @@ pub struct Checkpoint {
     pub term: u64,
     /// Records before this time are not exported. It is cleared when the first later one arrives.
     pub since_ms: Option<i64>,
-    /// Whether the sink is in a configuration file, and must miss no records. It then outlasts its section.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_protected: bool,
     /// The exporter's own state.
     pub state: Value,
 }
@@ -252,16 +267,6 @@ impl SharedState {
         self.lock().sinks.iter().map(|(name, (entry, _))| (name.clone(), entry.clone())).collect()
     }
 
-    /// The sinks that have a checkpoint with [`Checkpoint::is_protected`].
-    pub(crate) fn protected_names(&self) -> BTreeSet<String> {
-        self.lock()
-            .checkpoints
-            .iter()
-            .filter(|(_, (it, _))| it.is_protected)
-            .map(|((name, _), _)| name.clone())
-            .collect()
-    }
-
     /// The entry of a sink.
     pub fn entry(&self, name: &str) -> Option<Entry> {
         self.lock().sinks.get(name).map(|(entry, _)| entry.clone())
@@ -315,7 +320,8 @@ impl Items {
 
 /// Removes the oldest entry without a definition if there are too many.
 pub fn prune_tombstones<T>(sinks: &mut BTreeMap<String, T>, entry: fn(&T) -> &Entry) {
-    let tombstones = sinks.iter().filter(|(_, it)| entry(it).definition.is_none());
+    let tombstones =
+        sinks.iter().filter(|(_, it)| entry(it).definition.is_none() && entry(it).stand_in().is_none());
     let oldest = tombstones.clone().min_by_key(|(_, it)| entry(it).version).map(|(name, _)| name.clone());
     if let Some(name) = oldest.filter(|_| tombstones.count() > TOMBSTONE_COUNT_MAX) {
         sinks.remove(&name);
@@ -353,15 +359,7 @@ mod tests {
         Item::Checkpoint(
             "a".into(),
             1,
-            Checkpoint {
-                generation,
-                stream_id,
-                place,
-                term: 1,
-                since_ms: None,
-                is_protected: false,
-                state: Value::Null,
-            },
+            Checkpoint { generation, stream_id, place, term: 1, since_ms: None, state: Value::Null },
         )
     }
 

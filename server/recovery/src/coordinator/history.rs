@@ -19,6 +19,8 @@ use tidemill_directory::{AUDIT, HISTORY};
 use tidemill_history::audit::{self, AuditReplication};
 use tidemill_history::{Export, History, HistoryFile, Import};
 
+use super::dead_letters;
+
 /// The partition whose manifest also has the audit log.
 const AUDIT_PARTITION: PartitionId = PartitionId::FIRST;
 /// A cut takes less time. Afterwards an unused copy is dropped, because it keeps memory and disk space.
@@ -136,6 +138,9 @@ pub(crate) fn restore_history(
         Some((HISTORY, name)) => import.create(name).map(Some),
         Some((AUDIT, audit::FILE)) => {
             fs::create_dir_all(&audit_dir).and_then(|()| File::create(audit_dir.join(audit::FILE))).map(Some)
+        }
+        Some((dead_letters::PREFIX, sink)) => {
+            dead_letters::open_restored(data_dir, sink, partition).map(Some)
         }
         _ => Err(io::Error::other("the backup contains a file that this release does not support")),
     };

@@ -15,6 +15,7 @@
 mod archiving;
 mod automatic;
 mod creation;
+mod dead_letters;
 mod history;
 mod lost_store;
 mod messages;

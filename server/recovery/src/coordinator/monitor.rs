@@ -203,7 +203,7 @@ impl Coordinator {
         if watch.divergence.has_foreign_write(&stored, journal.as_ref(), is_alone) {
             watch.other_writers.note_copy(now_ns);
         }
-        let advice = "restore them with `tidemill backup restore --to TIME`, or continue without them with `tidemill backup create`";
+        let advice = "restore them with `tidemill backup restore --to TIME`, or give them up with `tidemill backup create`";
         let other_writer = match watch.other_writers.observe(stored.other_writers(&store)?, now_ns) {
             None => stored.fork(&store)?.map(|fork| format!("{fork}; {advice}")),
             writer => writer,

@@ -194,6 +194,7 @@ impl Participant {
             let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
             drop(source);
             self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;
+            super::dead_letters::back_up(self.directory.path(), &mut manifest, &store, &upload.progress)?;
             if manifest.holds_documents() {
                 let (store, now_ms) = ((&*store, earlier.as_ref()), self.clock.wall().ms());
                 back_up(&self.documents, &mut manifest, store, now_ms, &upload.progress)?;

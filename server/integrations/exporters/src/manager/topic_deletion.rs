@@ -6,6 +6,7 @@ use tidemill_cluster::Topic;
 use tidemill_sinks::{OnLag, SinkState};
 
 use super::{Exporters, SinkListing};
+use crate::ExporterError;
 
 /// How long working sinks get to catch up.
 const WAIT_NS: u64 = 3_000_000_000;
@@ -17,12 +18,14 @@ impl Exporters {
     ///
     /// # Errors
     /// The description of what would be lost.
-    pub fn check_exported(&self, topic: &Topic, is_forced: bool) -> Result<(), String> {
+    pub fn check_exported(&self, topic: &Topic, is_forced: bool) -> Result<(), ExporterError> {
         let end_ns = self.broker.clock.monotonic_ns() + WAIT_NS;
         loop {
             match self.unexported(topic, is_forced) {
                 None => return Ok(()),
-                Some(loss) if self.broker.clock.monotonic_ns() >= end_ns => return Err(loss),
+                Some(loss) if self.broker.clock.monotonic_ns() >= end_ns => {
+                    return Err(ExporterError::Refused(loss));
+                }
                 Some(_) => std::thread::sleep(POLL_INTERVAL),
             }
         }

@@ -71,7 +71,7 @@ impl Files {
         if owner.is_empty() {
             return file.write_all(lineage.json().as_bytes()).and_then(|()| file.sync_all());
         }
-        lineage.check_owner(&owner).map_err(|reason| {
+        lineage.refusal_by(&owner).map_or(Ok(()), Err).map_err(|reason| {
             io::Error::other(format!(
                 "it {reason}; set another path, or move its files and delete {}",
                 path.display()

@@ -44,7 +44,7 @@ pub fn claim(api: &Api, indices: &Indices, lineage: &Lineage, has_exported: bool
             })?
         }
     };
-    lineage.check_owner(&owner).map_err(|reason| {
+    lineage.refusal_by(&owner).map_or(Ok(()), Err).map_err(|reason| {
         refusal(&format!(
             "{reason}; set another prefix, or delete its indices and the component template {name}"
         ))
