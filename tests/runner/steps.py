@@ -346,6 +346,7 @@ def compatibility() -> Iterator[Step]:
     yield replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), is_exclusive=True)
     yield replace(shared("findings/exposure", "findings/run.py", timed.parent / "exposure"), needs=["root", "ip"])
     yield shared("findings/losses", "findings/run.py", timed.parent / "losses")
+    yield shared("findings/order", "findings/run.py", timed.parent / "order")
     yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield shared("findings/moving", "findings/run.py", timed.parent / "moving")

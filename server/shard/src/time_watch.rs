@@ -75,7 +75,7 @@ impl BrokerShard {
             *highest_ms = now.offset_ms().max(*highest_ms);
         }
         for partition in self.partitions.iter_mut().filter(|it| it.is_serving()) {
-            if is_due || partition.engine().has_overdue_message(now_ms) {
+            if is_due || partition.engine().needs_arrived_until(now_ms) {
                 hold_messages(view, partition, now_ms);
             }
             if is_due {
@@ -103,10 +103,7 @@ impl BrokerShard {
         let (reports, led) = (self.view.reports(), &mut self.time_watch.led);
         let mut serving_count = 0;
         for partition in self.partitions.iter().filter(|it| it.is_serving()) {
-            reports.set_arrived_until(
-                partition.id(),
-                partition.engine().oldest_in_transit_ms().unwrap_or(i64::MAX),
-            );
+            reports.set_arrived_until(partition.id(), partition.engine().arrived_until_ms());
             if !led.contains(&partition.id()) {
                 led.push(partition.id());
             }
@@ -117,7 +114,7 @@ impl BrokerShard {
             let is_serving =
                 |id: PartitionId| self.partitions.iter().any(|it| it.id() == id && it.is_serving());
             for id in led.extract_if(.., |id| !is_serving(*id)) {
-                reports.set_arrived_until(id, reports.arrived_until_ms(id).min(now.wall.ms()));
+                reports.set_arrived_until(id, reports.arrived_until_ms(id).min(now.wall.ms() - 1));
             }
         }
     }
@@ -177,11 +174,13 @@ impl BrokerShard {
 }
 
 fn hold_messages(view: &ClusterView, partition: &mut Partition, now_ms: i64) {
-    let is_reported = !is_removed("expire-early");
     let (id, topics) = (partition.id(), view.topic_directory().topics());
-    let others = topics.iter().filter(|it| is_reported && it.contains(id)).flat_map(|it| it.partitions());
-    let until_ms = others.filter(|it| *it != id).map(|it| view.reports().arrived_until_ms(it)).min();
-    partition.engine_mut().set_arrived_until(until_ms.unwrap_or(i64::MAX), now_ms);
+    let all = || topics.iter().filter(|it| it.contains(id)).flat_map(|it| it.partitions());
+    let others = all().filter(|it| *it != id && !is_removed("expire-early"));
+    let engine = partition.engine_mut();
+    let until_ms = others.map(|it| view.reports().arrived_until_ms(it)).min();
+    engine.set_arrived_until(until_ms.map(|ms| ms.min(engine.arrived_until_ms())), now_ms);
+    engine.note_terms(all().filter_map(|it| view.leaders().leader(it)).map(|(_, term)| term).sum(), now_ms);
 }
 
 fn report_logs_ahead(view: &ClusterView, partition: PartitionId, log_ms: Option<i64>) {

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use tidemill_dmn::corpus::Corpus;
 
 /// The number of test cases, of 2,427, that have the expected result.
-const PASSED_MIN: usize = 2_389;
+const PASSED_MIN: usize = 2_401;
 /// The number of results that differ from Zeebe's.
 const DIFFERENT_MAX: usize = 2;
 

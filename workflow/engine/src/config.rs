@@ -50,6 +50,10 @@ pub struct EngineConfig {
     pub idempotency_ms: i64,
     /// Whether deployments with invalid webhooks or with clashing webhook addresses are rejected.
     pub checks_webhooks: bool,
+    /// Whether deployments are rejected if a new model would not run as it is drawn.
+    pub rejects_faults: bool,
+    /// Whether messages without a time to live wait for subscriptions in transit. [`crate::Engine::set_arrived_until`] sets it.
+    pub awaits_subscriptions: bool,
     /// Whether subscriptions of other partitions are known to be delayed. [`crate::Engine::set_arrived_until`] sets it.
     pub has_delayed_subscriptions: bool,
     /// Whether partition 1 is unavailable. [`crate::Engine::watch_workers`] sets it.
@@ -113,6 +117,8 @@ impl EngineConfig {
             logs_job_variables: false,
             idempotency_ms: limits::IDEMPOTENCY_MS,
             checks_webhooks: false,
+            rejects_faults: false,
+            awaits_subscriptions: false,
             has_delayed_subscriptions: false,
             is_scheduler_silent: false,
             may_have_host_limits: true,

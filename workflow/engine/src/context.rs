@@ -23,7 +23,7 @@ use tidemill_record::{
 use crate::answer::{rejected_for_client, value_for_client};
 use crate::applier;
 use crate::awaiting_clients::{AwaitingClient, AwaitingClients};
-use crate::backlog::{Backlog, Role};
+use crate::backlog::{Backlog, Origin, Role};
 use crate::buffers::Buffers;
 use crate::config::EngineConfig;
 use crate::definition::{Definition, Definitions};
@@ -90,6 +90,8 @@ pub struct Context<'e, 'b, 'm> {
     pub queue: &'e mut VecDeque<FollowUp>,
     /// The order of leftover commands.
     pub backlog: &'e mut Backlog,
+    /// The input that has led to the current command.
+    pub origin: &'e mut Origin,
     /// Generates keys.
     pub keys: &'e mut KeyGenerator,
     /// Scopes in which tokens moved during the current command, so that waiting inclusive gateways have to be checked.

@@ -78,6 +78,8 @@ pub const KEPT_MESSAGE_MS: i64 = 30 * 24 * 3_600_000;
 pub const LATE_TIMER_MS: i64 = 100;
 /// The number of element instances that are searched for events before an index or a conservative assumption is used.
 pub const RELATED_ELEMENTS_MAX: usize = 64;
+/// The number of element instances inside the element of an event for whose messages it asks other partitions.
+pub const RIVAL_ELEMENTS_MAX: usize = 1_000;
 /// While the leader is congested, an instance is throttled once its leftover commands have written this many records.
 pub const CONGESTED_RECORDS_MAX: u32 = 1_500;
 /// An instance is also throttled while more than this many of its timers fire within [`TIMER_SHARE_MS`].
@@ -161,6 +163,8 @@ pub const WORKERS_PER_TYPE_MAX: usize = 16;
 pub const PUSHED_PER_ENTRY_MAX: usize = 64;
 /// How long a subscription command to another partition can be unanswered before it is sent again, ms.
 pub const RESEND_INTERVAL_MS: i64 = 10_000;
+/// The same after a change of leader, which loses commands. It grows with the time since the change.
+pub const RESEND_INTERVAL_MS_MIN: i64 = 250;
 /// The same while a topic grows, because partitions drop commands that they are not ready for.
 pub const RESEND_INTERVAL_GROWING_MS: i64 = 500;
 /// The number of rows that one step of a growth scans, and after which a chunk starts no further slot or resource.

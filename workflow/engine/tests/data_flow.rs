@@ -109,7 +109,7 @@ fn a_large_number_keeps_its_value_or_raises_an_incident() {
     for (expression, expected) in [
         ("10 ** 19 + 1", Some(json!(10_000_000_000_000_000_001_u64))),
         ("-2 * 10 ** 19", Some(json!(-2e19))),
-        ("2 ** 4294967297", Some(Value::Null)),
+        ("2 ** 4294967297", None),
         (r#"duration("P60D") / 2 = duration("P30D")"#, Some(json!(true))),
         (r#"substring("abc", 1, 4294967297)"#, Some(json!("abc"))),
         ("10 ** 400", None),

@@ -49,10 +49,9 @@ fn the_response_has_a_limited_number_of_warnings() {
         (rejection, lines.len(), lines[20]),
         (RejectionType::NullVal, 21, "Further warnings are omitted")
     );
-    assert_eq!(
-        lines[0],
+    assert!(lines[0].starts_with(
         "'p.bpmn', element 't0': The unknown attribute 'zeebe:colour' of 'bpmn:task' is ignored"
-    );
+    ));
 }
 
 /// If it waited, the deletion of its process could overtake it.

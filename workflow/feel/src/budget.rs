@@ -12,7 +12,10 @@
 //!
 //! The unit of work is roughly a nanosecond of optimised code. A step is [`STEP`] units.
 
-use crate::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX, VALUE_DEPTH_MAX};
+use crate::limits::{
+    DECIMAL_DIGITS_MAX, DOCUMENT_DEPTH_MAX, ENTRY_NAME_BYTES_MAX, EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX,
+    STRING_BYTES_MAX, VALUE_DEPTH_MAX,
+};
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -42,6 +45,21 @@ pub enum Exceeded {
     /// The range of the numbers in variables.
     #[error("A number is too large for a variable, whose limit is about 1.8e308")]
     Magnitude,
+    /// [`STRING_BYTES_MAX`].
+    #[error("A string is longer than {} MiB", STRING_BYTES_MAX >> 20)]
+    Text,
+    /// [`DECIMAL_DIGITS_MAX`], or the range of exponents.
+    #[error("A number has more than {DECIMAL_DIGITS_MAX} digits, or its exponent is out of range")]
+    Digits,
+    /// [`DOCUMENT_DEPTH_MAX`].
+    #[error("A value that is compared or converted is nested deeper than {DOCUMENT_DEPTH_MAX} levels")]
+    DocumentNesting,
+    /// The size of a regular expression.
+    #[error("A regular expression is too large")]
+    Pattern,
+    /// [`ENTRY_NAME_BYTES_MAX`].
+    #[error("A name in a variable is longer than {ENTRY_NAME_BYTES_MAX} bytes")]
+    Name,
 }
 
 /// The payload with which work unwinds when it exceeds the limit of [`preempt_after`]. It passes through [`limited`].
@@ -269,6 +287,16 @@ pub(crate) fn exceed(limit: Exceeded) {
     if METER.with(|meter| meter.granted.get().is_some()) {
         resume_unwind(Box::new(limit));
     }
+}
+
+/// Whether an amount is above its maximum. Within [`limited`], that abandons the work.
+#[inline]
+pub(crate) fn exceeds<T: PartialOrd>(amount: T, max: T, limit: Exceeded) -> bool {
+    let is_above = amount > max;
+    if is_above {
+        exceed(limit);
+    }
+    is_above
 }
 
 /// Accounts for allocated memory, and charges the time to fill it.

@@ -42,7 +42,7 @@ impl Reader<'_> {
     }
 
     fn value<'a>(&mut self, depth: u32) -> Option<Value<'a>> {
-        if depth > DOCUMENT_DEPTH_MAX {
+        if budget::exceeds(depth, DOCUMENT_DEPTH_MAX, budget::Exceeded::DocumentNesting) {
             return None;
         }
         budget::spend(3);
@@ -184,7 +184,7 @@ fn unicode<'t>(rest: &'t str, text: &mut String) -> Option<&'t str> {
 
 fn write_value(out: &mut String, value: &Value<'_>, depth: u32) {
     budget::spend(1);
-    if depth > DOCUMENT_DEPTH_MAX {
+    if budget::exceeds(depth, DOCUMENT_DEPTH_MAX, budget::Exceeded::DocumentNesting) {
         return out.push_str("null");
     }
     match value {

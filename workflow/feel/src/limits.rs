@@ -19,7 +19,9 @@ pub const EVALUATION_STEPS_MAX: u64 = if cfg!(fuzzing) { 50_000 } else { 4_000_0
 /// The maximal memory for the values of one evaluation, bytes.
 pub const EVALUATION_BYTES_MAX: usize = 64 << 20;
 /// The maximal nesting depth of lists, contexts and functions that an evaluation creates. Freeing them is recursive.
-pub const VALUE_DEPTH_MAX: u32 = 1_000;
+pub const VALUE_DEPTH_MAX: u32 = 900;
+/// The maximal length of a name in a variable, bytes. Camunda's Java client parses no longer ones.
+pub const ENTRY_NAME_BYTES_MAX: usize = 50_000;
 /// The maximal number of items in a list.
 pub const LIST_ITEMS_MAX: usize = 1_500_000;
 /// The maximal size of a value, see [`crate::Value::size`].

@@ -117,8 +117,8 @@ fn a_variable_is_encoded_whole_or_not_at_all() {
         })
     };
     assert_eq!(encoded("x", 1_100), Ok(nested(1_100)));
-    assert_eq!(encoded("[x]", 999), Ok(nested(1_000)));
-    assert_eq!(encoded("[x]", 1_000), Err(Exceeded::Nesting));
+    assert_eq!(encoded("[x]", 899), Ok(nested(900)));
+    assert_eq!(encoded("[x]", 900), Err(Exceeded::Nesting));
     assert_eq!(
         encoded("(for i in 1..500 return if i = 1 then x else [partial[-1]])[-1]", 1),
         Ok(nested(500))
@@ -148,7 +148,7 @@ fn patterns_are_bounded() {
         "matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(?=a)(a+)+\\\\1$\")",
         "failure: The evaluation takes more than",
     );
-    check("matches(\"a\", \"((a{1000}){1000}){1000}\")", "NULL");
+    check("matches(\"a\", \"((a{1000}){1000}){1000}\")", "failure: A regular expression is too large");
     let many = "string join(for i in 1..200000 return \"a\")";
     check(format!("extract({many}, \"a*b|a\")"), "failure: The evaluation takes more than");
     let hard = "matches(\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!\", \"(?=a)(a+)+\\\\1$\")";
@@ -163,10 +163,14 @@ fn numbers_and_strings_are_bounded() {
     check("1e900000000 + 1", "NUMBER");
     check("9.999999 ** 999999999", "N");
     check("round up(5.5, 2000000000)", "NULL");
+    for source in ["1e900000000 * 1e900000000", "product(1e900000000, 1e900000000)"] {
+        check(source, "failure: A number has more than");
+    }
+    check("1 / 0", "NULL");
     let long = "9".repeat(9_000);
     check(format!("for x in 1..2000 return {long} * {long}"), "failure: The evaluation takes more than");
     let doubled: String = (1..40).map(|i| format!(", a{i}: a{} + a{}", i - 1, i - 1)).collect();
-    check(format!("{{a0: \"xxxxxxxx\"{doubled}}}"), MEMORY);
+    check(format!("{{a0: \"xxxxxxxx\"{doubled}}}"), "failure: A string is longer than");
     let nested = "for x in 1..40 return if x = 1 then [1] else [partial[-1], partial[-1]]";
     for use_of_it in ["string(?)", "to json(?)", "distinct values(?)", "? = [1]", "flatten(?)", "?"] {
         check(use_of_it.replace('?', &format!("({nested})")), "failure: A value has more than");
@@ -176,7 +180,10 @@ fn numbers_and_strings_are_bounded() {
         let source = format!("{{n: {long}, r: for x in 1..20000 return {use_of_it}}}");
         check(source, "failure: The evaluation takes more than");
     }
-    check(format!("from json(\"{}\")", "[".repeat(100_000)), "NULL");
+    check(
+        format!("from json(\"{}\")", "[".repeat(100_000)),
+        "failure: A value that is compared or converted",
+    );
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn the_reference_suite_passes() {
 #[test]
 fn the_standard_test_kit_passes_mostly() {
     if let Some((passed, total)) = judge("feel-tck.jsonl") {
-        assert!(passed * 1000 >= total * 975, "{passed} of {total}");
+        assert!(passed * 1000 >= total * 980, "{passed} of {total}");
     }
 }
 

@@ -58,7 +58,7 @@ fn expressions() {
         ("5 in items or true", "true"),
         ("a between 1 and 5", "true"),
         ("string(@\"2020-01-01T10:00:00@Europe/Berlin\")", "2020-01-01T10:00:00@Europe/Berlin"),
-        ("duration(\"PT1H\") * 1.5", "PT1H"),
+        ("duration(\"PT1H\") * 1.5", "PT1H30M"),
         ("@\"2020-01-31\" + @\"P1M\"", "2020-02-29"),
         ("now()", "1970-01-01T00:00:00Z"),
         ("cycle(3, duration(\"PT10M\"))", "R3/PT10M"),

@@ -73,11 +73,19 @@ fn one_time_in_two_zones_is_neither_earlier_nor_equal() {
 }
 
 #[test]
-fn quotients_of_durations_are_integers_and_do_not_wrap() {
+fn arithmetic_on_durations_keeps_fractions_and_does_not_wrap() {
     check(&[
-        ("@\"PT90M\" / @\"PT1H\"", "1"),
-        ("@\"PT1H\" / @\"P1D\"", "0"),
-        ("@\"P1Y\" / @\"P5M\"", "2"),
+        (r#"@"PT90M" / @"PT1H""#, "1.5"),
+        (r#"@"PT6H" / @"P1D""#, "0.25"),
+        (r#"@"P1Y" / @"P5M""#, "2.4"),
+        (r#"@"PT10H" * 0.8"#, "PT8H"),
+        (r#"@"PT3H" * (1 / 3)"#, "PT1H"),
+        (r#"@"P1Y" * (1 / 3)"#, "P4M"),
+        (r#"@"PT1H" * 1e100"#, "null"),
+        (r#"string(@"PT1S" / -8)"#, "-PT0.125S"),
+        (r#"@"08:00:00+01:00" - @"10:00:00+01:00""#, "-PT2H"),
+        (r#"time(@"2027-07-01T09:30:00@Europe/Berlin") > time("09:00:00@Europe/Berlin")"#, "true"),
+        (r#"cycle(3, @"PT72H")"#, "R3/PT72H"),
         ("@\"P10D\" / 4", "P2DT12H"),
         ("@\"P60D\" / 2", "P30D"),
     ]);

@@ -13,17 +13,29 @@ pub struct Violation {
     pub kind: String,
     /// The description.
     pub message: String,
+    /// For a warning: whether the model would not run as it is drawn, so that a broker rejects it.
+    pub is_fault: bool,
 }
 
 impl Violation {
     /// Creates a violation of an element.
     pub fn new(element: impl Into<String>, kind: impl Into<String>, message: impl Into<String>) -> Self {
-        Self { element: element.into(), kind: kind.into(), message: message.into() }
+        Self { element: element.into(), kind: kind.into(), message: message.into(), is_fault: false }
+    }
+
+    /// Makes a warning a fault, which the property `ignoreFindings` with this rule accepts.
+    #[must_use]
+    pub fn into_fault(self, remedy: &str, rule: &str) -> Self {
+        let message = format!(
+            "{}. {remedy}, or accept this with the property 'io.tidemill:ignoreFindings' and the value '{rule}'",
+            self.message
+        );
+        Self { message, is_fault: true, ..self }
     }
 
     /// Creates a violation of the whole resource, such as malformed XML.
     pub fn resource(message: impl Into<String>) -> Self {
-        Self { element: String::new(), kind: String::new(), message: message.into() }
+        Self { element: String::new(), kind: String::new(), message: message.into(), is_fault: false }
     }
 }
 

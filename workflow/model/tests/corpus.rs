@@ -6,6 +6,29 @@ use tidemill_model::{read_bpmn, render};
 /// Files with another result than in Zeebe, and the reason.
 const KNOWN_DIFFERENCES: &[(&str, &str)] = &[];
 
+/// Files that Zeebe accepts, although they would not run as they are drawn.
+const FAULTY: [&str; 3] = [
+    // A start event has `zeebe:loopCharacteristics`.
+    "gen-engine--ProcessDeploymentTest.shouldCreateDeploymentWithMessageStartEventIgnoreExtensionElements.bpmn",
+    // The conditions of a gateway overlap.
+    "zeebe-repo--escalationEvents_v_1.bpmn",
+    "zeebe-repo--escalationEvents_v_2.bpmn",
+];
+
+#[test]
+fn few_deployable_files_have_faults() {
+    let Some(corpus) = tidemill_testkit::shared("conformance/bpmn/deployable") else { return };
+    let mut faulty = Vec::new();
+    for entry in std::fs::read_dir(corpus).unwrap().map(Result::unwrap) {
+        let file = read_bpmn("it.bpmn", &std::fs::read(entry.path()).unwrap());
+        if file.is_ok_and(|it| it.warnings.iter().any(|warning| warning.is_fault)) {
+            faulty.push(entry.file_name().into_string().unwrap());
+        }
+    }
+    faulty.sort();
+    assert_eq!(faulty, FAULTY);
+}
+
 #[test]
 fn files_are_accepted_or_rejected_like_in_zeebe() {
     let Some(corpus) = tidemill_testkit::shared("conformance/bpmn") else { return };

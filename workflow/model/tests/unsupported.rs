@@ -52,7 +52,11 @@ fn unknown_elements_and_attributes_get_a_warning() {
             "input: The unknown attribute 'zeebe:source' of 'zeebe:input' is ignored",
         ),
     ] {
-        assert_eq!(warnings(&xml), [expected]);
+        let found = warnings(&xml);
+        assert!(
+            found.len() == 1 && found[0].starts_with(&format!("{expected}. Correct or remove it")),
+            "{found:?}"
+        );
     }
 }
 

@@ -104,7 +104,7 @@ fn unreadable(text: &str, error: JsonError) -> ApiError {
         JsonError::IntegerTooLarge => {
             return invalid("MessagePack cannot serialize BigInteger larger than 2^64-1");
         }
-        JsonError::TooDeep => return invalid(format!("The variables have {error}")),
+        JsonError::TooDeep | JsonError::NameTooLong => return invalid(format!("The variables have {error}")),
     };
     let quoted: String = text.chars().take(QUOTED_CHAR_COUNT_MAX).collect();
     invalid(format!(

@@ -136,6 +136,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
                 &plan.path().join(tidemill_directory::FATAL_STEPS),
             ),
             checks_webhooks: plan.config.checks_webhooks,
+            rejects_faults: true,
             ..engine
         },
         directory: plan.directory.partition_path(partition),

@@ -357,7 +357,7 @@ impl Gatekeeper for ClusterView {
         };
         let (led, now_ms) =
             (self.map().partitions().filter(|it| self.own_term(*it).is_some()), clock.wall().ms());
-        let arrived = led.map(|it| (it.get(), reports.arrived_until_ms(it).min(now_ms))).collect();
+        let arrived = led.map(|it| (it.get(), reports.arrived_until_ms(it).min(now_ms - 1))).collect();
         let state = locked(&reports.state);
         let (sent_ns, heard) = (clock.monotonic_ns(), broker.and_then(|it| state.heard.get(&it)));
         let report = Report {

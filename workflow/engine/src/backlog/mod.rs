@@ -105,6 +105,15 @@ impl Backlog {
         !self.running.is_empty()
     }
 
+    /// When the first input occurred whose steps are still running, epoch ms.
+    pub fn running_since_ms(&self) -> Option<i64> {
+        let next = |(group, _): &(Group, Rank)| {
+            self.running.range((*group, Rank::of_input(u64::MAX))..).next().copied()
+        };
+        let firsts = std::iter::successors(self.running.first().copied(), next);
+        firsts.filter_map(|(_, rank)| Some(self.queue(rank.root)?.origin.at_ms)).min()
+    }
+
     /// For each group, the last running queue before this rank.
     pub fn predecessors(&self, rank: Rank) -> impl Iterator<Item = (Group, i64)> {
         let next = |group: &Group| Some(self.running.range((*group, Rank::of_input(u64::MAX))..).next()?.0);

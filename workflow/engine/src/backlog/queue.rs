@@ -14,6 +14,8 @@ use crate::loops::LoopWindow;
 pub struct Origin {
     /// Its number in the order of arrival. It is 0 for the work that a new leader finds.
     pub ticket: u64,
+    /// When it occurred, epoch ms.
+    pub at_ms: i64,
     /// Whether it is a timer or another due item.
     pub is_due: bool,
     /// The number of times that the work has passed from one queue to another.

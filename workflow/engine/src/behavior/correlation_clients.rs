@@ -53,11 +53,20 @@ pub fn answer(context: &mut Context<'_, '_, '_>, message_key: i64, process_insta
 pub fn reject_if_lost(context: &mut Context<'_, '_, '_>, message_key: i64) {
     let Some(bytes) = find(context, message_key) else { return };
     let value = MessageCorrelationValue::take(&bytes).expect("rows contain valid values");
-    if !can_be_received(context, &value) {
+    if !context.state.is_waiting(message_key) && !can_be_received(context, &value) {
         context.event(message_key, ValueType::MessageCorrelation, Intent::NotCorrelated, &value);
         reject(context, &value);
     }
     context.buffers.give(bytes);
+}
+
+/// Whether a client waits for this message, and no process instance is about to receive it.
+pub fn is_lost(context: &Context<'_, '_, '_>, message_key: i64) -> bool {
+    context
+        .state
+        .message_correlations
+        .row(&message_key)
+        .is_some_and(|value| !can_be_received(context, &value))
 }
 
 fn find(context: &mut Context<'_, '_, '_>, message_key: i64) -> Option<Vec<u8>> {

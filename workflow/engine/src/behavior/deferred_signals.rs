@@ -165,6 +165,9 @@ pub fn release(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>) -> 
                     .process
                     .find(&id)
                     .expect("the process contains the event of the subscription");
+                if event.interrupting {
+                    lag::advance(context, value.process_instance_key, value.occurred_at);
+                }
                 events::trigger(context, instance, event.index, signal.variables.0);
             });
         }

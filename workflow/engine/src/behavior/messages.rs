@@ -43,13 +43,22 @@ pub fn next_for(
         let deadline = message.deadline;
         let slot = || retention_slot(name, correlation_key, process_id, message.business_id);
         let is_buffered = || state.message_deadlines.contains(&(deadline, *key));
-        let was_in_transit =
-            |it: &MessageSubscriptionValue<'_>| it.root_key < 0 && (0..deadline).contains(&it.reached_at);
+        let is_instant = message.time_to_live <= 0;
+        // Within a millisecond, the subscription comes first, unless the message may have led to it.
+        let has_receiver = || state.correlated.first_from((*key, 0)).is_some_and(|(other, _)| other == *key);
+        let was_in_transit = |it: &MessageSubscriptionValue<'_>| {
+            (it.root_key < 0 || is_instant) && (0..deadline).contains(&it.reached_at)
+                || is_instant && it.reached_at == deadline && !has_receiver()
+        };
+        let was_open = |it: &MessageSubscriptionValue<'_>| {
+            state.message_subscription(it.element_instance_key, name).is_some_and(|row| row.key < *key)
+                || was_in_transit(it)
+        };
         let is_in_time = match subscriber {
             Subscriber::New => {
                 deadline > context.log.timestamp || subscription.is_some_and(was_in_transit) && is_buffered()
             }
-            Subscriber::Returning => is_buffered(),
+            Subscriber::Returning => is_buffered() && (!is_instant || subscription.is_some_and(was_open)),
         };
         let is_kept = |it: &MessageSubscriptionValue<'_>| {
             it.root_key >= 0
@@ -97,7 +106,7 @@ pub fn correlate_next(
 }
 
 /// Sends the message that a subscription is correlating to its process instance.
-fn send_correlating(context: &mut Context<'_, '_, '_>, subscription: &MessageSubscriptionValue<'_>) {
+pub fn send_correlating(context: &mut Context<'_, '_, '_>, subscription: &MessageSubscriptionValue<'_>) {
     let instance = subscription.element_instance_key;
     let row = context.state.message_subscription(instance, subscription.message_name);
     let bytes = context.buffers.copy(row.expect("it is being correlated").value);

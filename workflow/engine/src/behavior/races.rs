@@ -3,6 +3,9 @@
 //! Buffered messages come from different partitions, in any order. If a message or a timer may have an earlier rival, its
 //! instance catches up like a resumed one ([`super::resumption`]). Rivals are the events of the same element instance, of the
 //! scopes around it, and of the elements inside it, across call activities.
+//!
+//! A message that another partition has acknowledged may still be on its way. So an event first asks the partitions of
+//! its rivals, by opening their subscriptions again with the current time.
 
 use tidemill_model::ElementIndex;
 use tidemill_record::ValueType;
@@ -11,7 +14,7 @@ use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, Val
 use super::messages::{self, Subscriber};
 use super::{deferred_signals, partitions, resumption, subscriptions, suspension};
 use crate::context::Context;
-use crate::limits::{AUTOMATIC_TIMER_MS_MIN, LOOPING_REPETITIONS, RELATED_ELEMENTS_MAX};
+use crate::limits::{AUTOMATIC_TIMER_MS_MIN, LOOPING_REPETITIONS, RELATED_ELEMENTS_MAX, RIVAL_ELEMENTS_MAX};
 use crate::state::{ProcessMessageSubscriptionRow, Search, State, SubscriptionState};
 
 /// A message, a signal or a timer that is about to trigger its event.
@@ -25,6 +28,8 @@ pub struct Event {
     pub key: i64,
     /// When it occurred, epoch ms.
     pub occurred_at: i64,
+    /// The partition of a message. That one sends its messages in order, so it need not be asked.
+    pub source: Option<i32>,
     /// Its kind.
     pub kind: Kind,
 }
@@ -44,6 +49,7 @@ impl Event {
     /// The event of a deferral, if it is one and still has a receiver.
     pub fn of_deferral(context: &Context<'_, '_, '_>, key: i64, value: &DeferralValue<'_>) -> Option<Self> {
         let state = &*context.state;
+        let mut source = None;
         let owner = match value.value_type {
             ValueType::Timer => state.timer(key)?.element_instance_key,
             ValueType::Signal if value.rank != suspension::DIVIDED => {
@@ -52,12 +58,20 @@ impl Event {
                     .catch_event_instance_key
             }
             ValueType::ProcessMessageSubscription if value.intent >= 0 => {
-                ProcessMessageSubscriptionValue::take(value.payload).ok()?.element_instance_key
+                let message = ProcessMessageSubscriptionValue::take(value.payload).ok()?;
+                source = Some(message.subscription_partition_id);
+                message.element_instance_key
             }
             _ => return None,
         };
         let DeferralValue { process_instance_key, occurred_at, .. } = *value;
-        Some(Self { process_instance_key, owner, key, occurred_at, kind: Kind::Deferred })
+        Some(Self { process_instance_key, owner, key, occurred_at, source, kind: Kind::Deferred })
+    }
+
+    /// Whether the last answer for a subscription leaves open that it has an earlier message.
+    fn may_follow_message_of(self, subscription: &ProcessMessageSubscriptionValue<'_>) -> bool {
+        self.source != Some(subscription.subscription_partition_id)
+            && subscriptions::asked_at(subscription) < self.occurred_at
     }
 
     fn search(self, context: &Context<'_, '_, '_>, count_max: usize) -> Search {
@@ -68,7 +82,8 @@ impl Event {
 /// Makes the instance catch up if another event may have occurred before this one, and defers a limited number of such rivals.
 /// The event then has to be deferred too, and asks again when it is next.
 pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
-    let (unanswered, timers) = (unanswered_subscriptions(context, event), earlier_timers(context, event));
+    let (mut unanswered, timers) = (unanswered_subscriptions(context, event), earlier_timers(context, event));
+    unanswered.extend(open_subscriptions(context, event));
     let has_rivals = !unanswered.is_empty() || !timers.is_empty() || has_local_rival(context, event);
     if !has_rivals || !takes_part(context, event.process_instance_key) {
         return false;
@@ -80,7 +95,12 @@ pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
         let row: ProcessMessageSubscriptionRow<'_> =
             context.state.process_subscriptions.row(&row_key).expect("it was just found");
         let (key, bytes) = (row.key, row.value.to_vec());
-        subscriptions::creating(context, key, &Value::take(&bytes).expect("rows contain valid values"));
+        let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+        if event.may_follow_message_of(&value) {
+            subscriptions::ask(context, key, &value, event.occurred_at);
+        } else {
+            subscriptions::creating(context, key, &value);
+        }
     }
     defer_timers(context, &timers);
     true
@@ -88,8 +108,14 @@ pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
 
 /// Defers some of the timers of a call hierarchy that are due before a time. Returns false if there are none.
 pub fn defer_overdue_timers(context: &mut Context<'_, '_, '_>, root: i64, occurred_at: i64) -> bool {
-    let event =
-        Event { process_instance_key: root, owner: root, key: root, occurred_at, kind: Kind::Deferred };
+    let event = Event {
+        process_instance_key: root,
+        owner: root,
+        key: root,
+        occurred_at,
+        source: None,
+        kind: Kind::Deferred,
+    };
     let timers = earlier_timers(context, event);
     defer_timers(context, &timers);
     !timers.is_empty()
@@ -122,6 +148,39 @@ fn subscription_keys(state: &State, owner: i64) -> impl Iterator<Item = (i64, u1
     state.process_subscriptions.keys().range_from((owner, 0)).take_while(move |key| key.0 == owner)
 }
 
+/// The key and the value of a subscription in this state, if its messages are on another partition and it is not deferred.
+fn remote_subscription<'c>(
+    context: &'c Context<'_, '_, '_>,
+    key: (i64, u128),
+    wanted: SubscriptionState,
+) -> Option<(i64, ProcessMessageSubscriptionValue<'c>)> {
+    let row: ProcessMessageSubscriptionRow<'_> = context.state.process_subscriptions.row(&key)?;
+    let value = (row.state == wanted as i32).then(|| row.decoded())?;
+    let is_wanted = !partitions::is_local_subscription(context, value.subscription_partition_id)
+        && context.state.deferral(value.process_instance_key, row.key).is_none()
+        && takes_part(context, value.process_instance_key);
+    is_wanted.then_some((row.key, value))
+}
+
+/// Some of the related open subscriptions whose partitions have not been asked since the event occurred.
+fn open_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, u128)> {
+    let state = &*context.state;
+    if state.process_subscriptions.is_empty() || context.config.partition_count == 1 && !state.has_grown() {
+        return Vec::new();
+    }
+    let owners =
+        state.ancestry(event.owner).chain(state.subtree(event.owner).skip(1).take(RIVAL_ELEMENTS_MAX));
+    let is_outdated = |key: &(i64, u128)| {
+        remote_subscription(context, *key, SubscriptionState::Created)
+            .is_some_and(|(_, value)| event.may_follow_message_of(&value))
+    };
+    owners
+        .flat_map(|owner| subscription_keys(state, owner))
+        .filter(is_outdated)
+        .take(RELATED_ELEMENTS_MAX)
+        .collect()
+}
+
 /// The newest related subscriptions for which another partition may still send a buffered message. The older ones have usually
 /// been answered by the time that these are.
 fn unanswered_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, u128)> {
@@ -130,13 +189,9 @@ fn unanswered_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<
         return Vec::new();
     }
     let owner_if_unanswered = |key: (i64, u128)| {
-        let row: ProcessMessageSubscriptionRow<'_> = state.process_subscriptions.row(&key)?;
-        let value = (row.state == SubscriptionState::Creating as i32 && row.key != event.key)
-            .then(|| row.decoded())?;
-        let is_unanswered = !partitions::is_local_subscription(context, value.subscription_partition_id)
-            && state.deferral(value.process_instance_key, row.key).is_none()
-            && takes_part(context, value.process_instance_key);
-        is_unanswered.then_some(key.0)
+        remote_subscription(context, key, SubscriptionState::Creating)
+            .filter(|(own, _)| *own != event.key)
+            .map(|_| key.0)
     };
     let pending = state
         .pending_subscriptions

@@ -29,9 +29,12 @@ pub fn open(
     business_id
         .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
     let former = former_process_ids(context, instance);
-    // A subscription that is delayed on its way to another partition still gets the messages of its time.
-    let may_be_delayed = !context.is_own_partition(partition);
-    let created_at = if may_be_delayed { context.now_ms() } else { -1 };
+    // A subscription also gets the messages that have expired since the input that has led to it.
+    let has_overdue =
+        || context.state.message_deadlines.first().is_some_and(|(at_ms, _)| at_ms <= context.now_ms());
+    let may_be_late =
+        !context.is_own_partition(partition) || context.config.awaits_subscriptions && has_overdue();
+    let created_at = if may_be_late { context.origin.at_ms.min(context.now_ms()) } else { -1 };
     let (root_key, reached_at) =
         lag::position(context, instance.process_instance_key).unwrap_or((-1, created_at));
     let value = ProcessMessageSubscriptionValue {
@@ -79,6 +82,26 @@ pub fn creating<'v>(
         suspension::defer_subscription(context, key, &value, suspension::UNANSWERED);
     }
     value
+}
+
+/// The time of the last question to the partition of a subscription. An answer covers all messages from before that time.
+pub fn asked_at(value: &ProcessMessageSubscriptionValue<'_>) -> i64 {
+    value.published_at.max(value.reached_at)
+}
+
+/// Asks the partition of a subscription for its next message, or for a confirmation that it has none from before an event.
+pub fn ask(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    value: &ProcessMessageSubscriptionValue<'_>,
+    event_at: i64,
+) {
+    let value = creating(
+        context,
+        key,
+        &ProcessMessageSubscriptionValue { published_at: context.now_ms().max(event_at), ..*value },
+    );
+    send_create(context, &value);
 }
 
 /// Opens a subscription again on the partition of the message, which has closed it during a suspension.
@@ -148,6 +171,7 @@ pub fn create_command<'a>(value: &ProcessMessageSubscriptionValue<'a>) -> Messag
         business_id: value.business_id,
         former_process_ids: value.former_process_ids,
         is_ordered: value.is_ordered,
+        published_at: value.published_at,
         reached_at: value.reached_at,
         root_key: value.root_key,
         ..MessageSubscriptionValue::default()

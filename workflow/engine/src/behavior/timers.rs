@@ -9,7 +9,7 @@ use tidemill_record::value::{TimerValue, Value};
 use tidemill_record::{ErrorType, TimerIntent, ValueType};
 
 use super::cycles::{Occurrence, reads_clock};
-use super::{events, incidents};
+use super::{events, incidents, lag};
 use crate::context::Context;
 use crate::expression::{self, TimerSource};
 use crate::failure::Failure;
@@ -90,6 +90,9 @@ pub fn fire(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>)
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, timer.element_instance_key, &row);
     let event = event_of(&instance, timer);
+    if event.interrupting {
+        lag::advance(context, timer.process_instance_key, timer.due_date - timer.delay);
+    }
     events::trigger(context, &instance, event.index, EMPTY_DOCUMENT);
     // A migration may have mapped a cycle to an interrupting event.
     if !event.interrupting

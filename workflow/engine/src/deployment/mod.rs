@@ -9,5 +9,5 @@ mod resource;
 pub mod webhooks;
 
 pub use decisions::PlannedDecisions;
-pub use plan::{metadata, plan};
-pub use read::{ParsedDeployment, ReadResource, checksum, read_all, read_distributed};
+pub use plan::{is_deployed, metadata, plan};
+pub use read::{DeploymentError, ParsedDeployment, ReadResource, checksum, read_all, read_distributed};

@@ -12,6 +12,7 @@ use super::read::Content;
 use super::resource::PlannedResource;
 use super::{PlannedDecisions, ReadResource, decisions};
 use crate::context::Context;
+use crate::state::State;
 
 /// A process of the deployment, with its key and version.
 pub struct PlannedProcess<'r> {
@@ -89,6 +90,16 @@ impl Planned<'_> {
             Self::Resource(planned) => planned.make_new_version(context),
         }
     }
+}
+
+/// Whether a BPMN resource is that of the latest versions of its processes.
+pub fn is_deployed(state: &State, (_, checksum, content): &ReadResource<'_>) -> bool {
+    let Content::Processes(processes) = content else { return false };
+    processes.iter().all(|it| {
+        let latest =
+            state.latest_process(&it.process.id).and_then(|it| state.process(it.process_definition_key));
+        latest.is_some_and(|row| row.checksum == checksum)
+    })
 }
 
 /// Determines keys and versions. A resource with the same name and content as the latest version is a duplicate and

@@ -42,6 +42,8 @@ pub struct ParsedDeployment {
     processes: HashMap<Arc<str>, ([u8; 16], CompiledProcess)>,
     /// Messages for the client, each a single line.
     pub(crate) warnings: Vec<String>,
+    /// The names of the resources that would not run as they are drawn, each with the description.
+    pub(crate) faults: Vec<(String, String)>,
     /// The error, if the deployment is rejected.
     pub(crate) error: Option<DeploymentError>,
 }
@@ -90,6 +92,15 @@ pub struct DeploymentError {
     pub answered: String,
 }
 
+impl DeploymentError {
+    /// The error for problems that Zeebe would describe in the same way.
+    pub fn of(problems: &str) -> Self {
+        let recorded =
+            format!("Expected to deploy new resources, but encountered the following errors:\n{problems}");
+        Self { answered: recorded.clone(), recorded }
+    }
+}
+
 /// The ids in the deployment, each with its resource. They have to be unique.
 #[derive(Default)]
 struct DeploymentIds<'r> {
@@ -115,7 +126,7 @@ pub fn read_all(value: &DeploymentValue<'_>, free_memory_bytes: usize) -> Parsed
                 let hint = if granted_bytes < bytes_max { ", and the partition's share has no more; raise --memory" } else { "" };
                 format!("The evaluation needs more than {} MiB of memory{hint}", granted_bytes >> 20)
             }
-            Exceeded::Nesting | Exceeded::Magnitude => limit.to_string(),
+            _ => limit.to_string(),
         };
         ParsedDeployment::rejected(format!(
             "Expected to deploy new resources, but they are too complex to parse and validate in one deployment: {cause}"
@@ -150,7 +161,7 @@ fn read_resources(value: &DeploymentValue<'_>) -> ParsedDeployment {
     let (mut parsed, mut ids) = (ParsedDeployment::default(), DeploymentIds::default());
     for resource in value.resources.iter() {
         budget::spend(100);
-        let content = read_one(&resource, &mut ids, &mut details, &mut parsed.warnings);
+        let content = read_one(&resource, &mut ids, &mut details, &mut parsed);
         if let Err(error) = &content {
             budget::allocate(4 * error.len());
             problems.push('\n');
@@ -212,13 +223,13 @@ fn read_one<'r>(
     resource: &DeploymentResource<'r>,
     ids: &mut DeploymentIds<'r>,
     details: &mut String,
-    warnings: &mut Vec<String>,
+    parsed: &mut ParsedDeployment,
 ) -> Result<Content, String> {
     let name = resource.resource_name;
     // Some systems write file names in capitals.
     let kind = name.rsplit_once('.').map_or_else(String::new, |(_, kind)| kind.to_ascii_lowercase());
     if kind == "bpmn" || kind == "xml" {
-        let processes = read_processes(resource, warnings)?;
+        let processes = read_processes(resource, parsed)?;
         ids.processes(name, &processes)?;
         return Ok(Content::Processes(processes));
     }
@@ -253,10 +264,14 @@ fn read_one<'r>(
 
 fn read_processes(
     resource: &DeploymentResource<'_>,
-    warnings: &mut Vec<String>,
+    ParsedDeployment { warnings, faults, .. }: &mut ParsedDeployment,
 ) -> Result<Vec<CompiledProcess>, String> {
     let name = resource.resource_name;
     let file = read_bpmn(name, resource.resource).map_err(|violations| render(name, &violations))?;
+    let found: Vec<Violation> = file.warnings.iter().filter(|it| it.is_fault).cloned().collect();
+    if !found.is_empty() {
+        faults.push((name.to_owned(), render(name, &found)));
+    }
     if warnings.len() <= DEPLOYMENT_WARNINGS_MAX {
         warnings.extend(file.warnings.iter().map(|warning| warning_line(name, warning)));
     }

@@ -17,16 +17,22 @@ struct Claim<'r> {
     resource_name: &'r str,
     process_id: Arc<str>,
     declaration: Declaration,
+    is_open: bool,
 }
+
+/// The rule for an open webhook that publishes the message of a protected one.
+const SHARED_MESSAGE: &str = "shared-message";
 
 type Claims<'r> = BTreeMap<Arc<str>, Claim<'r>>;
 /// The webhooks that publish each message.
 type Publishers<'r> = BTreeMap<Arc<str>, Vec<Claim<'r>>>;
 
-/// Checks the properties of all webhooks, and that no other process uses their addresses. Returns the warnings.
+/// Checks the properties of all webhooks, and that no other process uses their addresses. Returns the warnings, and
+/// adds to the faults of the resources.
 pub fn check(
     context: &mut Context<'_, '_, '_>,
     resources: &[ReadResource<'_>],
+    faults: &mut Vec<(String, String)>,
 ) -> Result<Vec<String>, DeploymentError> {
     let (mut deployed, mut publishers) = (HashSet::new(), Publishers::new());
     let checked = budget::limited(|| collect_claims(resources, &mut deployed, &mut publishers))
@@ -34,12 +40,8 @@ pub fn check(
             Err(format!("The webhooks are too complex to validate in one deployment: {limit}"))
         })
         .and_then(|claims| check_addresses(context, &claims, &deployed))
-        .map(|()| shared_messages(context, &publishers, &deployed));
-    checked.map_err(|problem| {
-        let recorded =
-            format!("Expected to deploy new resources, but encountered the following errors:\n{problem}");
-        DeploymentError { answered: recorded.clone(), recorded }
-    })
+        .map(|()| shared_messages(context, &publishers, &deployed, faults));
+    checked.map_err(|problem| DeploymentError::of(&problem))
 }
 
 /// Returns the addresses that the deployment claims, and adds the ids of all of its processes to `deployed`.
@@ -57,8 +59,10 @@ fn collect_claims<'r>(
             let declarations = webhook::declarations(process);
             violations.extend(webhook::violations(&declarations));
             for declaration in declarations.into_iter().filter(|it| !it.context.is_empty()) {
+                let is_open = declaration.is_open();
                 if let Some(name) = declaration.message_name.clone() {
                     let claim = Claim {
+                        is_open,
                         resource_name,
                         process_id: process.id.clone(),
                         declaration: declaration.clone(),
@@ -77,7 +81,7 @@ fn collect_claims<'r>(
                         let process_id = process.id.clone();
                         claims.insert(
                             declaration.context.clone(),
-                            Claim { resource_name, process_id, declaration },
+                            Claim { resource_name, process_id, declaration, is_open },
                         );
                     }
                 }
@@ -137,11 +141,12 @@ fn check_addresses(
 }
 
 /// Warns of each message that webhooks with different addresses publish. A copied element keeps the name that its template
-/// has generated, and a request to either address then reaches both elements.
+/// has generated, and a request to either address then reaches both elements. That is a fault if only one of them is protected.
 fn shared_messages(
     context: &Context<'_, '_, '_>,
     publishers: &Publishers<'_>,
     deployed: &HashSet<Arc<str>>,
+    faults: &mut Vec<(String, String)>,
 ) -> Vec<String> {
     let mut warnings = BTreeMap::new();
     let mut compare = |process_id: &str, other: &Declaration| {
@@ -150,15 +155,28 @@ fn shared_messages(
         else {
             return;
         };
+        let describe = |claim: &Claim<'_>| {
+            claim.declaration.violation(format!(
+                "The webhook '{}' of element '{}' in process '{process_id}' also publishes the message '{name}'. A request to \
+                 one address can reach both elements, without the checks of the other",
+                other.context, other.element_id
+            ))
+        };
+        let is_open = other.is_open();
+        let bypasses = |it: &&Claim<'_>| it.is_open != is_open && !it.declaration.accepts(SHARED_MESSAGE);
+        if faults.len() < DEPLOYMENT_WARNINGS_MAX
+            && !other.accepts(SHARED_MESSAGE)
+            && let Some(claim) = claims.iter().find(bypasses)
+        {
+            let fault = describe(claim).into_fault("Give each its own message name", SHARED_MESSAGE);
+            faults.push((claim.resource_name.to_owned(), render(claim.resource_name, &[fault])));
+        }
         if warnings.len() < DEPLOYMENT_WARNINGS_MAX
             && !warnings.contains_key(name)
             && let Some(claim) = claims.iter().find(|it| it.declaration.context != other.context)
         {
-            let warning = claim.declaration.violation(format!(
-                "The webhook '{}' of element '{}' in process '{process_id}' also publishes the message '{name}'. A request to \
-                 one address can reach both elements, without the checks of the other. Give each its own message name",
-                other.context, other.element_id
-            ));
+            let mut warning = describe(claim);
+            warning.message.push_str(". Give each its own message name");
             warnings.insert(name.clone(), warning_line(claim.resource_name, &warning));
         }
     };

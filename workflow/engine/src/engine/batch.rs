@@ -437,6 +437,7 @@ impl Engine {
             effects,
             queue: &mut self.queue,
             backlog: &mut self.backlog,
+            origin: &mut self.origin,
             keys: &mut self.keys,
             changed_scopes: &mut self.changed_scopes,
             input_collections: &mut self.input_collections,

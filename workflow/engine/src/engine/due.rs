@@ -99,7 +99,7 @@ impl Engine {
         let is_delayed = |(due_ms, _)| due_ms <= clock.at(now_ms.saturating_add(AUTOMATIC_TIMER_MS_MIN));
         !self.has_work_due_at(clock.at(now_ms))
             && !self.state.due_timers.first().is_some_and(is_delayed)
-            && !self.has_unanswered()
+            && !self.expects_answer(now_ms)
             && self.next_batch_ms().is_none_or(|due_ms| due_ms > now_ms)
     }
 

@@ -2,12 +2,13 @@
 
 use tidemill_record::frame::{FrameKind, RefusalFrame};
 use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
-use tidemill_record::{TimerIntent, ValueType};
+use tidemill_record::{JobIntent, TimerIntent, UserTaskIntent, ValueType};
 
 use super::Engine;
 use super::order::Input;
 use super::preemption::Abandons;
 use crate::backlog::{DueTimer, Held, Origin, Rank, Task, TimerOwner, root_of};
+use crate::behavior::suspension::UNANSWERED;
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
 use crate::limits::LATE_TIMER_MS;
@@ -20,7 +21,7 @@ const BUSY: &str =
     "the request has to wait for a process instance that is still running earlier steps; try again";
 
 /// Refuses a request that cannot be held any longer. Other partitions repeat their commands by themselves.
-fn refuse(request_id: i64, effects: &mut Effects) {
+pub(super) fn refuse(request_id: i64, effects: &mut Effects) {
     if request_id >= 0 {
         let refusal = RefusalFrame {
             request_id,
@@ -114,6 +115,36 @@ impl Engine {
         Some(Task::Lane(root))
     }
 
+    /// Whether a command would end a job or a user task whose deadline has passed, and waits for another partition.
+    pub(super) fn overtakes_deadline(&self, command: &Command<'_>, now_ms: i64) -> bool {
+        let state = &*self.state;
+        let target = match (command.value_type, command.intent) {
+            (ValueType::Job, intent)
+                if [JobIntent::Complete.into(), JobIntent::ThrowError.into()].contains(&intent) =>
+            {
+                state.job_place(command.key).map(|(_, place)| place.element_instance_key)
+            }
+            (ValueType::UserTask, intent) if intent == UserTaskIntent::Complete.into() => {
+                state.user_task(command.key).map(|task| task.element_instance_key)
+            }
+            _ => None,
+        };
+        let timers = target.into_iter().flat_map(|target| state.ancestry(target)).flat_map(|owner| {
+            std::iter::successors(state.timer_of_from(owner, i64::MIN), move |key| {
+                state.timer_of_from(owner, key + 1)
+            })
+        });
+        timers.filter_map(|key| Some((key, state.timer(key)?))).any(|(key, timer)| {
+            let instance = timer.process_instance_key;
+            timer.due_date <= now_ms - LATE_TIMER_MS
+                && state.deferral(instance, key).is_some()
+                && !state.is_suspended(instance)
+                && state
+                    .next_to_release(root_of(state, instance))
+                    .is_some_and(|(_, next)| next.rank == UNANSWERED)
+        })
+    }
+
     /// Describes a root process instance if its due timer has to be held.
     pub(super) fn blocked_timer_owner(&mut self, root: i64, is_throttled: bool) -> Option<TimerOwner> {
         let is_blocked = is_throttled
@@ -190,7 +221,7 @@ impl Engine {
         }
         let blocker = self.blocker(Input::Timer(root), Rank::of_input(ticket));
         if blocker.is_none() {
-            self.origin = Origin { ticket, is_due: true, hop_count: 0 };
+            self.origin = Origin { ticket, is_due: true, ..self.origin };
             let (position, value) = (log.next_position, self.state.timer(key).expect("a due timer exists"));
             let written = log.command(key, ValueType::Timer, TimerIntent::Trigger, &value);
             if !self.run_due_command(written, position, log, effects) {

@@ -96,7 +96,10 @@ impl Engine {
     /// Indexes a limited number of the commands that a new leader has found in the table.
     fn index_found_leftovers(&mut self, log: &Log<'_, '_>) -> Processed {
         for position in self.backlog.unindexed(&self.state).take(self.config.work.indexed_per_turn) {
-            self.backlog.push(Classified::at(&self.state, position), Origin::default(), Usage::default());
+            let at_ms =
+                self.state.pending_command(position).expect("an ordered key has a row").header.timestamp;
+            let origin = Origin { at_ms, ..Origin::default() };
+            self.backlog.push(Classified::at(&self.state, position), origin, Usage::default());
         }
         self.end_entry(log)
     }

@@ -163,6 +163,10 @@ pub struct Engine {
     target: Option<Target>,
     /// The earliest time at which unanswered commands are sent again; `i64::MAX` if there are none. Not stored.
     resend_at_ms: i64,
+    /// The sum of the terms in the topic, and when it has changed, epoch ms. Not stored.
+    terms: (u64, i64),
+    /// When an entry may last have sent a subscription command, epoch ms. Not stored.
+    last_sent_ms: i64,
     transit: transit::Transit,
     /// Where the current round of resending continues. Not stored.
     resend_from: (i64, i64, u128, u8),
@@ -236,6 +240,8 @@ impl Engine {
             current: Vec::new(),
             target: None,
             resend_at_ms: i64::MAX,
+            terms: (0, i64::MIN),
+            last_sent_ms: 0,
             transit: transit::Transit::UNKNOWN,
             resend_from: resend::FIRST,
             redistribute_from: (0, 0),
@@ -289,6 +295,8 @@ impl Engine {
             if command.request_id >= 0 {
                 effects.frame(FrameKind::Refusal, &refusal);
             }
+        } else if !self.state.deferral_heads.is_empty() && self.overtakes_deadline(command, log.timestamp) {
+            held_inputs::refuse(command.request_id, effects);
         } else if dry_run::is_planned(command) {
             self.run_planned(command, log, effects);
         } else if command.value_type != ValueType::ProcessMessageSubscription
@@ -361,6 +369,7 @@ impl Engine {
         let shown = self.state.shown_time();
         self.was_changed = shown != ShownTime::Machine;
         let timestamp = shown.at(self.wall_clock_ms);
+        self.origin.at_ms = timestamp;
         Log::new(out, counters.position + 1, timestamp)
     }
 
@@ -384,7 +393,8 @@ impl Engine {
             });
         }
         self.state.end_entry();
-        self.plan_resend(self.wall_clock_ms);
+        self.plan_resend(self.wall_clock_ms, log.record_count > 0);
+        self.note_transit(log.timestamp);
         Processed {
             record_count: log.record_count,
             first_position: before.position + 1,

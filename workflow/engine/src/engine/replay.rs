@@ -56,7 +56,7 @@ impl Engine {
         }
         self.store_counters(progress.counters);
         self.state.end_entry();
-        self.plan_resend(progress.counters.timestamp);
+        self.plan_resend(progress.counters.timestamp, false);
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use crate::behavior::{messages, partitions, subscriptions};
 use crate::effects::{Effects, SendFrame};
 use crate::limits::{
     DUE_IN_SWEEP_MAX, PERMIT_RESEND_INTERVAL_MS, RESEND_INTERVAL_GROWING_MS, RESEND_INTERVAL_MS,
+    RESEND_INTERVAL_MS_MIN,
 };
 use crate::state::{Counter, MessageSubscriptionRow, ProcessMessageSubscriptionRow};
 
@@ -30,7 +31,10 @@ impl Engine {
     }
 
     /// Schedules or cancels resending after an entry.
-    pub(super) fn plan_resend(&mut self, timestamp: i64) {
+    pub(super) fn plan_resend(&mut self, timestamp: i64, has_records: bool) {
+        if has_records && !self.state.pending_subscriptions.is_empty() {
+            self.last_sent_ms = timestamp;
+        }
         if !self.has_unanswered() {
             self.resend_at_ms = i64::MAX;
         } else {
@@ -38,8 +42,34 @@ impl Engine {
         }
     }
 
+    /// Reports the sum of the terms of the topic's partitions. If it has changed, commands may have been lost.
+    pub fn note_terms(&mut self, sum: u64, now_ms: i64) {
+        if sum != self.terms.0 {
+            self.terms = (sum, now_ms);
+            self.resend_at_ms = if self.has_unanswered() { now_ms } else { i64::MAX };
+        }
+    }
+
     fn resend_interval_ms(&self) -> i64 {
-        if self.state.is_growing() { RESEND_INTERVAL_GROWING_MS } else { RESEND_INTERVAL_MS }
+        let longest_ms =
+            if self.state.is_growing() { RESEND_INTERVAL_GROWING_MS } else { RESEND_INTERVAL_MS };
+        (self.wall_clock_ms.saturating_sub(self.terms.1) / 2).clamp(RESEND_INTERVAL_MS_MIN, longest_ms)
+    }
+
+    /// Whether an unanswered command will lead to a record. A suspended instance answers no message until it is resumed.
+    pub(super) fn expects_answer(&self, now_ms: i64) -> bool {
+        let is_deferred = |element, name| {
+            let row =
+                self.state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&(element, name));
+            row.and_then(|row| self.state.deferral(row.decoded().process_instance_key, row.key))
+                .is_some_and(|it| it.rank >= 0)
+        };
+        let mut pending = self.state.pending_subscriptions.range_from(FIRST);
+        !self.state.pending_distributions.is_empty()
+            || pending.any(|(_, element, name, kind)| match kind == Pending::Correlating as u8 {
+                true => now_ms < self.last_sent_ms.saturating_add(RESEND_INTERVAL_GROWING_MS),
+                false => kind == Pending::Closing as u8 || !is_deferred(element, name),
+            })
     }
 
     /// Sends a limited number of unanswered commands again, the oldest first.
@@ -59,7 +89,7 @@ impl Engine {
             let Some((sent_ms, instance, name, kind)) = next else {
                 self.resend_distributions(now_ms, effects);
                 let until_ms = std::mem::replace(&mut self.transit.round_until_ms, i64::MAX);
-                self.transit.checked_until_ms = until_ms.min(before);
+                self.transit.checked_until_ms = until_ms.min(now_ms.saturating_sub(RESEND_INTERVAL_MS));
                 (self.resend_from, self.resend_at_ms) =
                     (FIRST, now_ms.saturating_add(self.resend_interval_ms()));
                 return;

@@ -82,6 +82,6 @@ impl Engine {
         self.input_collections.clear();
         self.awaiting = AwaitingClients::default();
         (self.resend_at_ms, self.resend_from) = (i64::MAX, super::resend::FIRST);
-        self.plan_resend(self.time_ms());
+        self.plan_resend(self.time_ms(), false);
     }
 }

@@ -1,9 +1,9 @@
-//! Keeps messages from expiring while a subscription that was created before their deadline is on its way from another
-//! partition.
+//! Keeps a message from expiring while an earlier input may still lead to a subscription for it.
 //!
-//! Each leader reports the time up to which its subscriptions have arrived, and the broker passes the earliest of these times
-//! to the other leaders of the topic. A late subscription carries the time of its creation, so it also gets the messages that
-//! are overdue. None of this is stored: it only decides when a leader writes its commands.
+//! Each leader reports the time up to which its inputs have run their steps, and the resulting commands have reached the other
+//! partitions. The broker passes the earliest of these times to all leaders of the topic. A subscription carries the time of its
+//! input, so it also gets the messages that are overdue. None of this is stored: it only decides when a leader writes its
+//! commands.
 
 use super::Engine;
 use crate::state::ShownTime;
@@ -12,7 +12,7 @@ use crate::state::ShownTime;
 const HOLD_MS_MAX: i64 = 24 * 3_600_000;
 /// How often they are checked meanwhile.
 const RETRY_MS: i64 = 100;
-/// Subscriptions that take this long are delayed by a fault, so even messages without a time to live wait for them.
+/// Subscriptions that take this long are delayed by a fault.
 const DELAY_MS_MIN: i64 = 2_000;
 
 /// The approximate size of the index entries of a message.
@@ -25,6 +25,9 @@ pub(super) struct Transit {
     pub checked_until_ms: i64,
     /// The value that `checked_until_ms` gets when the current round of resending ends.
     pub round_until_ms: i64,
+    /// The time of the oldest input that has sent a command with a delay, and when it has done so.
+    origin_ms: i64,
+    origin_sent_ms: i64,
     /// Messages with a later deadline must not expire.
     expiry_until_ms: i64,
     retry_ms: i64,
@@ -36,6 +39,8 @@ impl Transit {
     pub const UNKNOWN: Self = Self {
         checked_until_ms: i64::MIN,
         round_until_ms: i64::MAX,
+        origin_ms: i64::MAX,
+        origin_sent_ms: 0,
         expiry_until_ms: i64::MAX,
         retry_ms: 0,
         overdue: ((0, 0), (0, 0), 0),
@@ -43,19 +48,49 @@ impl Transit {
 }
 
 impl Engine {
-    /// When the oldest subscription that may not have reached its partition was created; `None` if there is none.
-    pub fn oldest_in_transit_ms(&self) -> Option<i64> {
+    /// The time up to which this partition's inputs have opened their subscriptions; `i64::MAX` if all have.
+    pub fn arrived_until_ms(&self) -> i64 {
+        if self.is_at_rest() && self.state.pending_subscriptions.is_empty() {
+            return i64::MAX;
+        }
         let first = (self.transit.checked_until_ms, i64::MIN, 0, 0);
-        self.state.pending_subscriptions.first_from(first).map(|(sent_ms, ..)| sent_ms)
+        let unindexed =
+            self.backlog.unindexed(&self.state).next().and_then(|at| self.state.pending_command(at));
+        let times = [
+            self.state
+                .pending_subscriptions
+                .first_from(first)
+                .map(|(sent_ms, ..)| sent_ms.min(self.transit.origin_ms)),
+            self.backlog.running_since_ms(),
+            unindexed.map(|command| command.header.timestamp),
+        ];
+        times.into_iter().flatten().min().map_or(i64::MAX, |at_ms| at_ms - 1)
     }
 
-    /// Whether a message has reached its deadline, so that the leader needs a current [`Self::set_arrived_until`].
-    pub fn has_overdue_message(&self, now_ms: i64) -> bool {
-        self.state.message_deadlines.first().is_some_and(|(at_ms, _)| at_ms <= now_ms)
+    /// Notes the input of an entry, because its commands in transit are older than the time at which they are sent.
+    pub(super) fn note_transit(&mut self, timestamp: i64) {
+        let first =
+            self.state.pending_subscriptions.first_from((self.transit.checked_until_ms, i64::MIN, 0, 0));
+        let transit = &mut self.transit;
+        if first.is_none_or(|(sent_ms, ..)| sent_ms > transit.origin_sent_ms) {
+            transit.origin_ms = i64::MAX;
+        }
+        if first.is_some() && self.origin.at_ms < timestamp && self.origin.at_ms < transit.origin_ms {
+            (transit.origin_ms, transit.origin_sent_ms) = (self.origin.at_ms, timestamp);
+        }
     }
 
-    /// Reports that the subscriptions which the topic's other partitions have created up to `until_ms` have arrived.
-    pub fn set_arrived_until(&mut self, until_ms: i64, now_ms: i64) {
+    /// Whether the leader needs a current [`Self::set_arrived_until`]: it has had none, or a message has reached its deadline.
+    pub fn needs_arrived_until(&self, now_ms: i64) -> bool {
+        self.transit.retry_ms == 0
+            || self.state.message_deadlines.first().is_some_and(|(at_ms, _)| at_ms <= now_ms)
+    }
+
+    /// Reports the earliest [`Self::arrived_until_ms`] of a topic; `None` if it has only this partition.
+    pub fn set_arrived_until(&mut self, until_ms: Option<i64>, now_ms: i64) {
+        self.config.awaits_subscriptions =
+            until_ms.is_some() && self.state.shown_time() == ShownTime::Machine;
+        let until_ms = until_ms.unwrap_or(i64::MAX);
         // A controlled clock has no relation to the time in transit.
         let until_ms = match self.state.shown_time() {
             ShownTime::Machine => until_ms.clamp(now_ms.saturating_sub(HOLD_MS_MAX), now_ms),

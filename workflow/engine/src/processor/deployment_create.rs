@@ -19,7 +19,7 @@ use super::decode;
 use crate::behavior::start_events::VersionChange;
 use crate::behavior::{distribute, start_events};
 use crate::context::{Context, Outcome, Rejected};
-use crate::deployment::{checksum, metadata, plan, read_all, webhooks};
+use crate::deployment::{DeploymentError, checksum, is_deployed, metadata, plan, read_all, webhooks};
 use crate::state::State;
 
 /// Whether a deployment with this key comes from another partition.
@@ -48,12 +48,21 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let parse = || Arc::new(read_all(&value, context.free_memory_bytes));
     let parsed = context.definitions.deployment.clone().unwrap_or_else(parse);
     let (resources, mut error) = (parsed.resources(&value), parsed.error.clone());
-    let mut warnings = Vec::new();
+    let (mut warnings, mut faults) = (Vec::new(), parsed.faults.clone());
     if context.config.checks_webhooks && error.is_none() {
-        match webhooks::check(context, &resources) {
+        match webhooks::check(context, &resources, &mut faults) {
             Ok(found) => warnings = found,
             Err(found) => error = Some(found),
         }
+    }
+    if context.config.rejects_faults && error.is_none() && !faults.is_empty() {
+        // An application may deploy its unchanged models at each start.
+        let changed =
+            resources.iter().filter(|it| !is_deployed(context.state, it)).map(|it| it.0.resource_name);
+        let changed: HashSet<&str> = changed.collect();
+        let problems = faults.into_iter().filter(|(name, _)| changed.contains(&**name)).map(|(_, text)| text);
+        error =
+            Some(problems.collect::<String>()).filter(|it| !it.is_empty()).map(|it| DeploymentError::of(&it));
     }
     let keys = *context.keys;
     let deployment_key = context.next_key();

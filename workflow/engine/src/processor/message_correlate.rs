@@ -25,7 +25,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = MessageCorrelationValue { idempotency: Default::default(), ..value };
     business_id_claims::admit(context, value.business_id, body)?;
     let message_key = context.next_key();
+    // The client waits for a response, so it does not wait through a fault.
+    let may_wait = context.config.awaits_subscriptions && !context.config.has_delayed_subscriptions;
     let message = MessageValue {
+        deadline: if may_wait { context.now_ms() } else { MessageValue::default().deadline },
         name: value.name,
         correlation_key: value.correlation_key,
         variables: Document(value.variables.0),
@@ -36,7 +39,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     new_key.store(context, message_key, None);
     correlation_clients::begin(context, &MessageCorrelationValue { message_key, ..value });
     correlate_to_all(context, &message, message_key);
-    context.event(message_key, ValueType::Message, MessageIntent::Expired, &message);
-    correlation_clients::reject_if_lost(context, message_key);
+    if !may_wait || !correlation_clients::is_lost(context, message_key) {
+        context.event(message_key, ValueType::Message, MessageIntent::Expired, &message);
+        correlation_clients::reject_if_lost(context, message_key);
+    }
     Ok(())
 }

@@ -4,7 +4,7 @@ use tidemill_record::value::{DeferralValue, MessageBatchValue, MessageValue};
 use tidemill_record::{DeferralIntent, MessageIntent, RejectionType, ValueType};
 
 use super::decode;
-use crate::behavior::{business_id_claims, messages};
+use crate::behavior::{business_id_claims, correlation_clients, messages};
 use crate::context::{Context, Outcome};
 
 /// Processes MESSAGE_BATCH EXPIRE. Messages that no longer exist are skipped.
@@ -17,11 +17,19 @@ pub fn expire_batch(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
                 DeferralValue { value_type: ValueType::Message, target_key: key, ..DeferralValue::default() };
             context.event(key, ValueType::Deferral, DeferralIntent::Released, &value);
         } else {
-            messages::expire(context, key, &MessageValue::default());
-            business_id_claims::on_expired(context, key);
+            expire_one(context, key);
         }
     }
     Ok(())
+}
+
+/// Ends the time to live of a stored message.
+pub fn expire_one(context: &mut Context<'_, '_, '_>, key: i64) {
+    if !messages::expire(context, key, &MessageValue::default()) {
+        context.event(key, ValueType::Message, MessageIntent::Expired, &MessageValue::default());
+    }
+    business_id_claims::on_expired(context, key);
+    correlation_clients::reject_if_lost(context, key);
 }
 
 /// Processes MESSAGE EXPIRE.

@@ -10,7 +10,7 @@ use crate::behavior::idempotency::events::{self, Request};
 use crate::behavior::{business_id_claims, messages, start_events};
 use crate::context::{Context, Outcome, Rejected};
 use crate::limits::RETAINED_MESSAGES_MAX;
-use crate::state::texts_hash;
+use crate::state::{NumberRow, texts_hash};
 use crate::table::text_hash_wide;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -21,7 +21,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let Some(new_key) = events::check(context, &Request::publication(&value))? else { return Ok(()) };
     let id = texts_hash(&[value.name, value.correlation_key, value.message_id]);
-    if !value.message_id.is_empty() && context.state.message_ids.contains(&id) {
+    if !value.message_id.is_empty() && !release_id(context, id) {
         let id = value.message_id;
         let reason = format!(
             "Expected to publish a new message with id '{id}', \
@@ -37,7 +37,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     context.respond(written);
     new_key.store(context, message_key, Some(&[]));
     correlate_to_all(context, &published, message_key);
-    let awaits_subscriptions = value.time_to_live == 0 && context.config.has_delayed_subscriptions;
+    let awaits_subscriptions = value.time_to_live == 0
+        && context.config.awaits_subscriptions
+        && context.state.busy_processes(message_key, &published).is_empty()
+        && context.state.pending_starts_of(message_key).next().is_none();
     if value.time_to_live <= 0 && !awaits_subscriptions && !messages::expire(context, message_key, &published)
     {
         let reason = format!(
@@ -47,6 +50,16 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Err(Rejected::RollBack(RejectionType::InvalidState, reason));
     }
     Ok(())
+}
+
+/// Whether a message ID is free. A message that has passed its deadline gives way to the new one.
+fn release_id(context: &mut Context<'_, '_, '_>, id: u128) -> bool {
+    let Some(NumberRow { number: key }) = context.state.message_ids.row(&id) else { return true };
+    let is_overdue = context.state.message(key).is_some_and(|it| it.deadline <= context.now_ms());
+    if is_overdue && context.config.awaits_subscriptions {
+        super::message_expire::expire_one(context, key);
+    }
+    !context.state.message_ids.contains(&id)
 }
 
 /// Correlates a message to one subscription of each process, and to the start events of the other processes.

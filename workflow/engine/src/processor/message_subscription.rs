@@ -32,7 +32,9 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     if let Some(row) = context.state.message_subscription(value.element_instance_key, value.message_name) {
         // The acknowledgement also says that no message waits.
-        if !row.correlating {
+        if row.correlating {
+            messages::send_correlating(context, &value);
+        } else {
             acknowledge_create(context, &value);
         }
         let reason = format!(
@@ -43,11 +45,12 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
     // The correlated message is determined here. The one in the command is ignored.
-    let created = MessageSubscriptionValue { message_key: -1, variables: Document::EMPTY, ..value };
+    let created =
+        MessageSubscriptionValue { message_key: -1, published_at: -1, variables: Document::EMPTY, ..value };
     let key = context.next_key();
     context.event(key, ValueType::MessageSubscription, Intent::Created, &created);
     if !messages::correlate_next(context, &created, key, Subscriber::New) {
-        acknowledge_create(context, &created);
+        acknowledge_create(context, &value);
     }
     Ok(())
 }
@@ -59,6 +62,8 @@ fn acknowledge_create(context: &mut Context<'_, '_, '_>, value: &MessageSubscrip
         message_name: value.message_name,
         interrupting: value.interrupting,
         subscription_partition_id: context.config.partition_id.into(),
+        // It names the question that it answers.
+        reached_at: value.published_at.max(value.reached_at),
         ..ProcessMessageSubscriptionValue::default()
     };
     send_to_instance(context, ProcessMessageSubscriptionIntent::Create, &acknowledge);
@@ -144,7 +149,11 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.event(key, ValueType::MessageSubscription, Intent::Correlated, &subscription);
         correlation_clients::answer(context, subscription.message_key, subscription.process_instance_key);
         if !messages::correlate_next(context, &subscription, key, Subscriber::Returning) && value.is_ordered {
-            acknowledge_create(context, &subscription);
+            let (published_at, reached_at) = (value.published_at, value.reached_at);
+            acknowledge_create(
+                context,
+                &MessageSubscriptionValue { published_at, reached_at, ..subscription },
+            );
         }
     } else {
         messages::end_subscription(context, &subscription, |context| {

@@ -8,7 +8,7 @@ use tidemill_record::{
 };
 
 use super::decode;
-use crate::behavior::{events, messages, partitions, races, resumption, subscriptions, suspension};
+use crate::behavior::{events, lag, messages, partitions, races, resumption, subscriptions, suspension};
 use crate::context::{Context, Outcome, Rejected};
 use crate::instance::Instance;
 use crate::state::SubscriptionState;
@@ -67,6 +67,11 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
     let subscription = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    if (0..subscription.published_at).contains(&value.reached_at) {
+        let reason =
+            "Expected to open a process message subscription, but the response is to an earlier request";
+        return context.reject(RejectionType::InvalidState, reason, body);
+    }
     context.event(key, ValueType::ProcessMessageSubscription, Intent::Created, &subscription);
     resumption::subscription_settled(context, subscription.process_instance_key, key);
     context.buffers.give(bytes);
@@ -98,7 +103,9 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     if subscription.message_key == value.message_key && subscription.message_key >= 0 {
         // The acknowledgement was lost. The process instance has received this message already.
-        acknowledge(context, &value, MessageSubscriptionIntent::Correlate);
+        let (is_ordered, published_at) = (state == SubscriptionState::Creating, subscription.published_at);
+        let again = ProcessMessageSubscriptionValue { is_ordered, published_at, ..value };
+        acknowledge(context, &again, MessageSubscriptionIntent::Correlate);
         let reason =
             format!("Expected to correlate message '{}', but it was correlated already", value.message_key);
         return context.reject(RejectionType::InvalidState, &reason, body);
@@ -161,16 +168,16 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, reason, body);
     }
     let is_catching_up = context.state.is_catching_up(instance_key);
+    let stored = || {
+        context
+            .state
+            .message(value.message_key)
+            .filter(|it| it.time_to_live >= 0)
+            .map(|it| messages::published_at(&it))
+    };
+    let occurred_at =
+        Some(value.published_at).filter(|at| *at >= 0).or_else(stored).unwrap_or(context.now_ms());
     if is_suspended || context.header.key != key {
-        let stored = || {
-            context
-                .state
-                .message(value.message_key)
-                .filter(|it| it.time_to_live >= 0)
-                .map(|it| messages::published_at(&it))
-        };
-        let occurred_at =
-            Some(value.published_at).filter(|at| *at >= 0).or_else(stored).unwrap_or(context.now_ms());
         let kind =
             races::Kind::Message { key: value.message_key, is_local, interrupts: subscription.interrupting };
         let event = races::Event {
@@ -178,6 +185,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             owner: value.element_instance_key,
             key,
             occurred_at,
+            source: Some(value.subscription_partition_id),
             kind,
         };
         if is_suspended || is_catching_up || races::defer_rivals(context, event) {
@@ -216,6 +224,12 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         .find(subscription.element_id)
         .expect("the process contains the element of the subscription")
         .index;
+    if !is_local && subscription.root_key < 0 {
+        context.origin.at_ms = occurred_at.max(subscription.reached_at);
+    }
+    if subscription.interrupting {
+        lag::advance(context, instance_key, occurred_at);
+    }
     events::trigger(context, &instance, target, value.variables.0);
     acknowledge(context, &correlated, MessageSubscriptionIntent::Correlate);
     context.buffers.give(bytes);
@@ -257,6 +271,7 @@ fn acknowledge(
         bpmn_process_id: value.bpmn_process_id,
         message_name: value.message_name,
         is_ordered: value.is_ordered,
+        published_at: if value.is_ordered { value.published_at } else { -1 },
         keeps_messages: value.keeps_messages,
         root_key: value.root_key,
         ..MessageSubscriptionValue::default()

@@ -45,6 +45,7 @@ fn trigger(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>, 
         owner: element_instance_key,
         key,
         occurred_at,
+        source: None,
         kind: races::Kind::Timer,
     };
     if races::defer_rivals(context, event) {

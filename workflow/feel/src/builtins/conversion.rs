@@ -1,6 +1,7 @@
 //! `string`, `number`, `from json`, `to json`.
 
 use super::{BuiltinError, BuiltinResult, Cost, Table, fail, fixed};
+use crate::budget;
 use crate::decimal::Decimal;
 use crate::eval::Interpreter;
 use crate::limits::STRING_BYTES_MAX;
@@ -32,7 +33,7 @@ fn string<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinRe
 
 /// Returns a computed string after checking its length.
 pub(super) fn limited<'a>(text: String) -> BuiltinResult<'a> {
-    if text.len() > STRING_BYTES_MAX {
+    if budget::exceeds(text.len(), STRING_BYTES_MAX, budget::Exceeded::Text) {
         return fail(format!("the string is longer than {STRING_BYTES_MAX} bytes"));
     }
     Ok(Value::string(text))
@@ -76,6 +77,10 @@ fn parse<'a>(from: &str, grouping: Option<&str>, decimal: Option<&str>) -> Built
     }
     if let Some(decimal) = decimal {
         text = text.replace(decimal, ".");
+    }
+    if text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.".contains(&byte)) {
+        let digits = text.bytes().filter(u8::is_ascii_digit).count();
+        budget::exceeds(digits as u64, crate::limits::DECIMAL_DIGITS_MAX, budget::Exceeded::Digits);
     }
     match Decimal::parse(&text) {
         Some(number) => Ok(Value::Number(number)),

@@ -30,13 +30,11 @@ fn cycle<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinRes
         _ => return Err(BuiltinError::IllegalArguments),
     };
     match interval {
-        // The usual text has no fraction of a second, so the timer would fire early.
-        Temporal::DaysTime(duration) if duration.millis() % 1_000 != 0 => {
+        // The usual text has days, which a timer counts on the calendar.
+        Temporal::DaysTime(_) => {
             Ok(Value::string(format!("R{repetitions}/{}", crate::temporal::JavaText(*interval))))
         }
-        Temporal::DaysTime(_) | Temporal::YearsMonths(_) => {
-            Ok(Value::string(format!("R{repetitions}/{interval}")))
-        }
+        Temporal::YearsMonths(_) => Ok(Value::string(format!("R{repetitions}/{interval}"))),
         _ => Err(BuiltinError::IllegalArguments),
     }
 }

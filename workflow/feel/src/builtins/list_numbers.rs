@@ -17,6 +17,7 @@ pub(super) const TABLE: Table = &[
 
 impl From<DecimalOverflow> for BuiltinError {
     fn from(overflow: DecimalOverflow) -> BuiltinError {
+        overflow.end_evaluation();
         BuiltinError::Message(overflow.to_string())
     }
 }

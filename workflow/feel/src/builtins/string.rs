@@ -263,8 +263,9 @@ fn string_join<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> Buil
             }
         }
     }
-    let length = texts.iter().map(|text| text.len() + delimiter.len()).sum::<usize>();
-    if length > crate::limits::STRING_BYTES_MAX {
+    let length =
+        texts.iter().map(|text| text.len() + delimiter.len()).sum::<usize>().saturating_sub(delimiter.len());
+    if budget::exceeds(length, crate::limits::STRING_BYTES_MAX, budget::Exceeded::Text) {
         return fail("the string is too long");
     }
     limited(format!("{prefix}{}{suffix}", texts.join(delimiter)))

@@ -53,7 +53,7 @@ pub(super) fn replace<'a>(
             return fail(format!("Invalid pattern '{}'", &**pattern));
         }
         end = captures.whole().end;
-        if result.len() > STRING_BYTES_MAX {
+        if budget::exceeds(result.len(), STRING_BYTES_MAX, budget::Exceeded::Text) {
             return fail("the string is too long");
         }
     }

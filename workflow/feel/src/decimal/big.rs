@@ -44,7 +44,7 @@ impl BigDecimal {
     /// Converts to a [`Decimal`] after checking the limits of digits and scale.
     pub fn into_decimal(self) -> Result<Decimal, DecimalOverflow> {
         if i64::from(self.scale).abs() > DECIMAL_SCALE_MAX || self.mantissa.bits() > bits_max() {
-            return Err(DecimalOverflow);
+            return Err(DecimalOverflow::Limit);
         }
         Ok(self.into_decimal_unchecked())
     }
@@ -62,12 +62,12 @@ impl BigDecimal {
 
 /// Checks the limit of the scale.
 pub(crate) fn checked_scale(scale: i64) -> Result<i32, DecimalOverflow> {
-    if scale.abs() > DECIMAL_SCALE_MAX { Err(DecimalOverflow) } else { Ok(scale as i32) }
+    if scale.abs() > DECIMAL_SCALE_MAX { Err(DecimalOverflow::Limit) } else { Ok(scale as i32) }
 }
 
 pub(crate) fn big_power_of_ten(exponent: u64) -> Result<BigInt, DecimalOverflow> {
     if exponent > DECIMAL_DIGITS_MAX {
-        return Err(DecimalOverflow);
+        return Err(DecimalOverflow::Limit);
     }
     charge_for(exponent * 10 / 3);
     Ok(unsigned_power_of_ten(exponent).into_owned().into())

@@ -11,7 +11,7 @@ impl Decimal {
     /// scales as its scale, or more digits if needed: `6 / 2` is `3`, `1 / 4` is `0.25`.
     pub fn divide(&self, divisor: &Decimal) -> Result<Decimal, DecimalOverflow> {
         if divisor.is_zero() {
-            return Err(DecimalOverflow);
+            return Err(DecimalOverflow::Undefined);
         }
         if let Some(quotient) = divide_small(self, divisor) {
             return Ok(quotient);
@@ -22,7 +22,7 @@ impl Decimal {
     /// The remainder with the sign of the dividend.
     pub fn remainder(&self, divisor: &Decimal) -> Result<Decimal, DecimalOverflow> {
         if divisor.is_zero() {
-            return Err(DecimalOverflow);
+            return Err(DecimalOverflow::Undefined);
         }
         if self.absolute() < divisor.absolute() {
             return Ok(self.clone());

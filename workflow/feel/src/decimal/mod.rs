@@ -23,9 +23,23 @@ use std::sync::Arc;
 /// The precision of the decimal128 context, digits.
 pub const PRECISION: u32 = 34;
 
-/// A division by zero, or a result beyond the limits in [`crate::limits`].
+/// Why an operation has no result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DecimalOverflow;
+pub enum DecimalOverflow {
+    /// It is undefined, like a division by zero.
+    Undefined,
+    /// It is beyond the limits in [`crate::limits`].
+    Limit,
+}
+
+impl DecimalOverflow {
+    /// Abandons the current evaluation if a limit is the cause.
+    pub(crate) fn end_evaluation(&self) {
+        if *self == Self::Limit {
+            crate::budget::exceed(crate::budget::Exceeded::Digits);
+        }
+    }
+}
 
 impl std::fmt::Display for DecimalOverflow {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

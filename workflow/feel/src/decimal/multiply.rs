@@ -28,8 +28,11 @@ impl Decimal {
     /// digits.
     pub fn power(&self, exponent: i32) -> Result<Decimal, DecimalOverflow> {
         let magnitude = exponent.unsigned_abs();
-        if magnitude > EXPONENT_MAX || (exponent < 0 && self.is_zero()) {
-            return Err(DecimalOverflow);
+        if exponent < 0 && self.is_zero() {
+            return Err(DecimalOverflow::Undefined);
+        }
+        if magnitude > EXPONENT_MAX {
+            return Err(DecimalOverflow::Limit);
         }
         if exponent == 0 {
             return Ok(Decimal::ONE);

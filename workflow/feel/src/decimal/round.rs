@@ -79,7 +79,7 @@ impl Decimal {
         let big = self.to_big();
         if shift >= 0 {
             if !big.is_zero() && big.digits() + shift as u64 > DECIMAL_DIGITS_MAX {
-                return Err(DecimalOverflow);
+                return Err(DecimalOverflow::Limit);
             }
             let mantissa = big.mantissa_at(scale)?;
             return BigDecimal { mantissa, scale: wanted, ..big }.into_decimal();
@@ -96,7 +96,7 @@ fn round_small(mantissa: i128, unit: i128, mode: Rounding) -> Result<i128, Decim
         return Ok(quotient);
     }
     if mode == Rounding::Unnecessary {
-        return Err(DecimalOverflow);
+        return Err(DecimalOverflow::Undefined);
     }
     let half = (rest.unsigned_abs()).cmp(&(unit.unsigned_abs() - rest.unsigned_abs()));
     let away = mode.rounds_away_from_zero(mantissa < 0, half, quotient % 2 != 0);
@@ -115,7 +115,7 @@ fn round_big(mantissa: &BigInt, digits: i64, mode: Rounding) -> Result<BigInt, D
         return Ok(quotient);
     }
     if mode == Rounding::Unnecessary {
-        return Err(DecimalOverflow);
+        return Err(DecimalOverflow::Undefined);
     }
     let twice = rest.magnitude() * 2_u32;
     let half = twice.cmp(unit.magnitude());

@@ -44,7 +44,7 @@ fn parse_exponent(text: &str) -> Option<i64> {
 fn parse_long(whole: &str, fraction: &str, negative: bool, scale: i32) -> Result<Decimal, DecimalOverflow> {
     let text = format!("{}{whole}{fraction}", if negative { "-" } else { "" });
     charge_for(5 * text.len() as u64);
-    let mantissa: BigInt = text.parse().map_err(|_| DecimalOverflow)?;
+    let mantissa: BigInt = text.parse().map_err(|_| DecimalOverflow::Undefined)?;
     let mut big = BigDecimal { mantissa, scale, precision: PRECISION };
     big.precision = (big.digits() as u32).max(PRECISION);
     big.into_decimal()

@@ -3,6 +3,7 @@
 use super::interpreter::{EvalResult, Interpreter, or_null, shown};
 use super::temporal_arithmetic as temporal;
 use super::warning::WarningKind;
+use crate::budget::{self, Exceeded};
 use crate::decimal::{Decimal, DecimalOverflow};
 use crate::limits::STRING_BYTES_MAX;
 use crate::syntax::NodeId;
@@ -12,7 +13,9 @@ impl<'a> Interpreter<'a, '_> {
     pub(super) fn add(&mut self, left: Value<'a>, right: Value<'a>) -> Value<'a> {
         let sum = match (&left, &right) {
             (Value::Number(x), Value::Number(y)) => number(x.add(y)),
-            (Value::String(x), Value::String(y)) if x.len() + y.len() <= STRING_BYTES_MAX => {
+            (Value::String(x), Value::String(y))
+                if !budget::exceeds(x.len() + y.len(), STRING_BYTES_MAX, Exceeded::Text) =>
+            {
                 Some(Value::string([&**x, &**y].concat()))
             }
             (Value::Temporal(x), Value::Temporal(y)) => temporal::add(*x, *y).map(Value::Temporal),
@@ -58,7 +61,7 @@ impl<'a> Interpreter<'a, '_> {
             return Value::Null;
         };
         let result = if y.is_whole() {
-            x.power(y.to_i32_saturating()).ok()
+            x.power(y.to_i32_saturating()).inspect_err(DecimalOverflow::end_evaluation).ok()
         } else {
             Decimal::from_f64(x.to_f64().powf(y.to_f64()))
         };
@@ -85,5 +88,5 @@ impl<'a> Interpreter<'a, '_> {
 }
 
 fn number<'a>(result: Result<Decimal, DecimalOverflow>) -> Option<Value<'a>> {
-    result.ok().map(Value::Number)
+    result.inspect_err(DecimalOverflow::end_evaluation).ok().map(Value::Number)
 }

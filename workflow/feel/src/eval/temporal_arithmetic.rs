@@ -1,6 +1,6 @@
 //! Arithmetic on temporal values. `None` means that the operation is undefined or its result is out of range.
 
-use crate::decimal::Decimal;
+use crate::decimal::{Decimal, Rounding};
 use crate::temporal::{
     Date, DaysTimeDuration, LocalDateTime, LocalTime, Temporal, YearsMonthsDuration, Zone, ZonedDateTime,
 };
@@ -28,10 +28,7 @@ pub(super) fn subtract(left: Temporal, right: Temporal) -> Option<Temporal> {
         (Temporal::LocalTime(x), Temporal::LocalTime(y)) => {
             difference(x.nano_of_day().into(), y.nano_of_day().into())
         }
-        // The difference of two zoned times is never negative.
-        (Temporal::ZonedTime(x), Temporal::ZonedTime(y)) => {
-            difference(i128::from((x.instant_nanos() - y.instant_nanos()).abs()), 0)
-        }
+        (Temporal::ZonedTime(x), Temporal::ZonedTime(y)) => difference(x.nanos_after(y).into(), 0),
         (Temporal::LocalDateTime(x), Temporal::LocalDateTime(y)) => {
             difference(x.epoch_nanos(), y.epoch_nanos())
         }
@@ -86,36 +83,42 @@ fn plus_months(point: Temporal, duration: YearsMonthsDuration) -> Option<Tempora
     }
 }
 
-/// The factor is truncated to an integer.
+/// The nanoseconds or the months of a duration.
+fn amount(duration: Temporal) -> Option<Decimal> {
+    match duration {
+        Temporal::DaysTime(duration) => Some(Decimal::small(duration.nanos(), 0)),
+        Temporal::YearsMonths(duration) => Some(Decimal::from(duration.total_months())),
+        _ => None,
+    }
+}
+
+/// A duration of the same type. Nanoseconds are rounded, and months are truncated, as in the standard.
+fn with_amount(duration: Temporal, amount: &Decimal) -> Option<Temporal> {
+    // This also rejects an amount with a huge exponent before it is expanded.
+    if amount.absolute() > Decimal::small(1, -30) {
+        return None;
+    }
+    match duration {
+        Temporal::DaysTime(_) => {
+            let nanos = amount.with_scale(0, Rounding::HalfEven).ok()?.truncated()?;
+            DaysTimeDuration::from_nanos(nanos.try_into().ok()?).map(Temporal::DaysTime)
+        }
+        // A third of a year is four months, although 1 / 3 is rounded.
+        _ => YearsMonthsDuration::from_months(amount.with_scale(9, Rounding::HalfEven).ok()?.to_i64()?)
+            .map(Temporal::YearsMonths),
+    }
+}
+
 pub(super) fn multiply(duration: Temporal, factor: &Decimal) -> Option<Temporal> {
-    let factor = factor.to_i64()?;
-    match duration {
-        Temporal::DaysTime(duration) => duration.times(factor).map(Temporal::DaysTime),
-        Temporal::YearsMonths(duration) => duration.times(factor).map(Temporal::YearsMonths),
-        _ => None,
-    }
+    with_amount(duration, &amount(duration)?.multiply(factor).ok()?)
 }
 
-/// Months or milliseconds are divided and truncated to an integer.
 pub(super) fn divide(duration: Temporal, divisor: &Decimal) -> Option<Temporal> {
-    let quotient = |amount: i64| Decimal::from(amount).divide(divisor).ok()?.to_i64();
-    match duration {
-        Temporal::DaysTime(duration) => {
-            Some(Temporal::DaysTime(DaysTimeDuration::from_millis(quotient(duration.millis())?)))
-        }
-        Temporal::YearsMonths(duration) => {
-            YearsMonthsDuration::from_months(quotient(duration.total_months())?).map(Temporal::YearsMonths)
-        }
-        _ => None,
-    }
+    with_amount(duration, &amount(duration)?.divide(divisor).ok()?)
 }
 
-/// The quotient of two durations in whole milliseconds or months.
+/// The quotient of two durations of the same type.
 pub(super) fn ratio(left: Temporal, right: Temporal) -> Option<Decimal> {
-    let (left, right) = match (left, right) {
-        (Temporal::DaysTime(x), Temporal::DaysTime(y)) => (x.millis(), y.millis()),
-        (Temporal::YearsMonths(x), Temporal::YearsMonths(y)) => (x.total_months(), y.total_months()),
-        _ => return None,
-    };
-    left.checked_div(right).map(Decimal::from)
+    let is_same_type = std::mem::discriminant(&left) == std::mem::discriminant(&right);
+    amount(left).filter(|_| is_same_type)?.divide(&amount(right)?).ok()
 }

@@ -115,6 +115,12 @@ impl ZonedTime {
         self.time.0 - i64::from(self.offset) * NANOS_PER_SECOND
     }
 
+    /// The nanoseconds since another time. The offset of a region depends on the date, so within a region it does not count.
+    pub fn nanos_after(self, other: ZonedTime) -> i64 {
+        let is_same_region = self.region.is_some() && self.region == other.region;
+        if is_same_region { self.time.0 - other.time.0 } else { self.instant_nanos() - other.instant_nanos() }
+    }
+
     /// The date-time at this time on a date.
     pub fn at_date(self, date: Date) -> Option<ZonedDateTime> {
         let zone = self.region.map_or(Zone::Offset(self.offset), Zone::Region);

@@ -70,11 +70,6 @@ impl DaysTimeDuration {
     pub fn negate(self) -> DaysTimeDuration {
         DaysTimeDuration(-self.0)
     }
-
-    /// A multiple, unless out of range.
-    pub fn times(self, factor: i64) -> Option<DaysTimeDuration> {
-        DaysTimeDuration::from_nanos(self.0.checked_mul(i128::from(factor))?)
-    }
 }
 
 /// A duration of years and months.
@@ -87,7 +82,7 @@ impl YearsMonthsDuration {
 
     /// A duration in months.
     pub fn from_months(months: i64) -> Option<YearsMonthsDuration> {
-        (months.abs() <= Self::MONTHS_MAX).then_some(YearsMonthsDuration(months))
+        (-Self::MONTHS_MAX..=Self::MONTHS_MAX).contains(&months).then_some(YearsMonthsDuration(months))
     }
 
     /// The total in months.
@@ -113,10 +108,5 @@ impl YearsMonthsDuration {
     /// Minus the duration.
     pub fn negate(self) -> YearsMonthsDuration {
         YearsMonthsDuration(-self.0)
-    }
-
-    /// A multiple, unless out of range.
-    pub fn times(self, factor: i64) -> Option<YearsMonthsDuration> {
-        YearsMonthsDuration::from_months(self.0.checked_mul(factor)?)
     }
 }

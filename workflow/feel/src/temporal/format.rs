@@ -83,20 +83,26 @@ impl Display for ZonedDateTime {
 
 impl Display for DaysTimeDuration {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let parts = [self.days(), self.hours_part(), self.minutes_part(), self.seconds_part()];
-        if parts.iter().all(|part| *part == 0) {
+        if *self == Self::ZERO {
             return f.write_str("P0D");
         }
-        let negative = parts.iter().all(|part| *part <= 0);
-        f.write_str(if negative { "-P" } else { "P" })?;
-        let factor = if negative { -1 } else { 1 };
-        for (index, (part, unit)) in parts.iter().zip(["D", "H", "M", "S"]).enumerate() {
-            if index == 1 && parts[1..].iter().any(|part| *part != 0) {
-                f.write_str("T")?;
+        let (seconds, fraction) =
+            (self.nanos().unsigned_abs() / 1_000_000_000, self.nanos().unsigned_abs() % 1_000_000_000);
+        f.write_str(if self.nanos() < 0 { "-P" } else { "P" })?;
+        if seconds >= 86_400 {
+            write!(f, "{}D", seconds / 86_400)?;
+        }
+        if seconds % 86_400 != 0 || fraction != 0 {
+            f.write_str("T")?;
+        }
+        for (part, unit) in [(seconds / 3600 % 24, 'H'), (seconds / 60 % 60, 'M')] {
+            if part != 0 {
+                write!(f, "{part}{unit}")?;
             }
-            if *part != 0 {
-                write!(f, "{}{unit}", part.wrapping_mul(factor))?;
-            }
+        }
+        if seconds % 60 != 0 || fraction != 0 {
+            let digits = format!(".{fraction:09}");
+            write!(f, "{}{}S", seconds % 60, digits.trim_end_matches('0').trim_end_matches('.'))?;
         }
         Ok(())
     }

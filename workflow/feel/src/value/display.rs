@@ -24,7 +24,7 @@ pub(crate) struct Inner<'v, 'a>(pub &'v Value<'a>, pub u32);
 impl Display for Inner<'_, '_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Inner(value, depth) = *self;
-        if depth > DOCUMENT_DEPTH_MAX {
+        if budget::exceeds(depth, DOCUMENT_DEPTH_MAX, budget::Exceeded::DocumentNesting) {
             return f.write_str("…");
         }
         budget::spend(1);

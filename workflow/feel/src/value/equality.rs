@@ -62,7 +62,9 @@ fn equality<'a>(left: &Value<'a>, right: &Value<'a>, depth: u32) -> Equality {
 }
 
 fn lists_equal<'a>(left: &List<'a>, right: &List<'a>, depth: u32) -> bool {
-    if left.len() != right.len() || depth > DOCUMENT_DEPTH_MAX {
+    if left.len() != right.len()
+        || budget::exceeds(depth, DOCUMENT_DEPTH_MAX, budget::Exceeded::DocumentNesting)
+    {
         return false;
     }
     let (left, right) = (left.items(), right.items());
@@ -70,7 +72,9 @@ fn lists_equal<'a>(left: &List<'a>, right: &List<'a>, depth: u32) -> bool {
 }
 
 fn contexts_equal<'a>(left: &Context<'a>, right: &Context<'a>, depth: u32) -> bool {
-    if left.len() != right.len() || depth > DOCUMENT_DEPTH_MAX {
+    if left.len() != right.len()
+        || budget::exceeds(depth, DOCUMENT_DEPTH_MAX, budget::Exceeded::DocumentNesting)
+    {
         return false;
     }
     let right = right.indexed();
@@ -131,9 +135,7 @@ fn compare_temporal(left: Temporal, right: Temporal) -> Option<Ordering> {
     Some(match (left, right) {
         (Temporal::Date(left), Temporal::Date(right)) => left.cmp(&right),
         (Temporal::LocalTime(left), Temporal::LocalTime(right)) => left.cmp(&right),
-        (Temporal::ZonedTime(left), Temporal::ZonedTime(right)) => {
-            left.instant_nanos().cmp(&right.instant_nanos())
-        }
+        (Temporal::ZonedTime(left), Temporal::ZonedTime(right)) => left.nanos_after(right).cmp(&0),
         (Temporal::LocalDateTime(left), Temporal::LocalDateTime(right)) => left.cmp(&right),
         (Temporal::ZonedDateTime(left), Temporal::ZonedDateTime(right)) => {
             left.instant_nanos().cmp(&right.instant_nanos())

@@ -72,6 +72,11 @@ impl Value<'_> {
                     let entries = context.entries();
                     message_pack::put_map_header(out, entries.len());
                     for (key, value) in &entries {
+                        budget::exceeds(
+                            key.len(),
+                            crate::limits::ENTRY_NAME_BYTES_MAX,
+                            budget::Exceeded::Name,
+                        );
                         message_pack::write_string(out, key);
                         value.write_at_depth(out, depth + 1);
                     }

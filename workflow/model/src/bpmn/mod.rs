@@ -66,7 +66,12 @@ pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<V
         .chain(executable().flat_map(unused::in_process))
         .chain(executable().flat_map(|process| connectors::warnings(&model, process)))
         .chain(traps::find(executable()));
-    warnings.extend(found.take(crate::limits::DEPLOYMENT_WARNINGS_MAX + 1));
+    // Other warnings must not displace the faults.
+    let mut counts = [0; 2];
+    warnings.extend(found.filter(|it| {
+        counts[usize::from(it.is_fault)] += 1;
+        counts[usize::from(it.is_fault)] <= crate::limits::DEPLOYMENT_WARNINGS_MAX + 1
+    }));
     // These are frequent, and must not displace the others.
     warnings.extend(executable().flat_map(assignments::warnings));
     Ok(Definitions { resource_name: resource_name.into(), processes, warnings })

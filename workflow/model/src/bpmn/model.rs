@@ -1,5 +1,7 @@
 //! An XML document as a BPMN model, with functions to resolve references and to read extension elements.
 
+use super::traps::{IGNORE_FINDINGS, IGNORED};
+use super::unused::REMEDY;
 use crate::violation::Violation;
 use crate::xml::{Document, Namespace, NodeId};
 use std::collections::HashMap;
@@ -123,7 +125,20 @@ impl<'a> Model<'a> {
         self.document.node(node).namespace == Namespace::Bpmn
     }
 
-    /// Creates a violation of an element.
+    /// The warning for a node that has no effect, unless its element or a scope around it accepts that.
+    pub(crate) fn ignored_part(&self, node: NodeId, message: String, is_fault: bool) -> Option<Violation> {
+        let owners = std::iter::successors(Some(node), |node| self.node(*node).parent);
+        let properties = owners.flat_map(|owner| self.extension_items(owner, "properties", "property"));
+        let is_accepted = properties
+            .filter(|it| self.filled(*it, "name").map(str::trim) == Some(IGNORE_FINDINGS))
+            .any(|it| {
+                self.attribute(it, "value").unwrap_or_default().split(',').any(|rule| rule.trim() == IGNORED)
+            });
+        let warning = self.violation(node, message);
+        (!is_accepted).then(|| if is_fault { warning.into_fault(REMEDY, IGNORED) } else { warning })
+    }
+
+    /// A violation of a node.
     pub(crate) fn violation(&self, node: NodeId, message: impl Into<String>) -> Violation {
         Violation::new(self.label(node), self.document.node(node).name.to_string(), message)
     }

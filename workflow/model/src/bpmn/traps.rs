@@ -4,6 +4,9 @@
 use crate::graph::{Element, ElementIndex, ElementType, Process};
 use crate::violation::Violation;
 
+/// The extension property that lists the rules whose findings an element accepts.
+pub const IGNORE_FINDINGS: &str = "io.tidemill:ignoreFindings";
+
 /// A part of the model has no effect.
 pub const IGNORED: &str = "ignored";
 /// Two conditions of an exclusive gateway can be true at once.
@@ -47,7 +50,12 @@ pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Viol
     for process in processes {
         let is_concurrent = std::cell::LazyCell::new(|| concurrent_elements(process));
         for element in &process.elements {
-            let mut warn = |rule, message| found.extend(warning(process, element, rule, message));
+            let mut warn = |rule, message| {
+                found.extend(warning(process, element, rule, message).map(|it| match rule {
+                    OVERLAPPING_CONDITIONS => it.into_fault("Make the conditions exclude each other", rule),
+                    _ => it,
+                }));
+            };
             if element.element_type == ElementType::ExclusiveGateway
                 && !is_ignored(process, element, OVERLAPPING_CONDITIONS)
             {
@@ -101,7 +109,7 @@ fn overlap(
         let [first, second] = [first, second].map(|flow| &process.element(*flow).id);
         Some(format!(
             "The conditions of '{first}' and '{second}' are both true{example}. The gateway takes the true flow that comes last \
-             in the file. Make the conditions exclude each other"
+             in the file"
         ))
     });
     let undecided = || {

@@ -3,6 +3,7 @@
 
 use super::{Model, rules, traps};
 use crate::graph::{Element, ElementType, EventType, Process};
+use crate::retry_policy;
 use crate::violation::Violation;
 use crate::xml::{Namespace, NodeId};
 
@@ -35,6 +36,32 @@ const DESCRIPTIVE: [&str; 25] = [
     "userTaskForm",
 ];
 
+/// XML elements that change neither the path nor the data of an instance.
+const HARMLESS: [&str; 13] = [
+    "assignmentDefinition",
+    "formDefinition",
+    "humanPerformer",
+    "jobPriorityDefinition",
+    "performer",
+    "potentialOwner",
+    "priorityDefinition",
+    "rendering",
+    "resourceRole",
+    "taskHeaders",
+    "taskSchedule",
+    "userTask",
+    "versionTag",
+];
+
+/// The extension properties with the prefix `io.tidemill:`, apart from the settings of retries.
+const OWN_PROPERTIES: [&str; 5] =
+    ["durationTarget", "excludedUsers", "idempotentBusinessId", "ignoreFindings", "startedByVariable"];
+/// The task headers with that prefix that a model can set.
+const OWN_HEADERS: [&str; 1] = ["completedByVariable"];
+
+/// How to fix an ignored part.
+pub(super) const REMEDY: &str = "Correct or remove it";
+
 /// BPMN attributes that change the execution, with the values that the engine assumes unless it reads them.
 const ASSUMED: [(&str, &str); 8] = [
     ("behavior", "All"),
@@ -63,7 +90,11 @@ pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> 
                 continue;
             }
             if !node.is_read.get() && &*node.name != "extensionElements" {
-                return Some(model.violation(id, format!("The element '{}' is ignored", node.written)));
+                let message = format!("The element '{}' is ignored", node.written);
+                match model.ignored_part(id, message, !HARMLESS.contains(&&*node.name)) {
+                    None => continue,
+                    warning => return warning,
+                }
             }
             open.extend(node.children.iter().rev());
             let mut unread =
@@ -71,10 +102,11 @@ pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> 
             let differs = |name: &str, value: &str| {
                 ASSUMED.iter().any(|assumed| assumed.0 == name && assumed.1 != value)
             };
-            if let Some(attribute) = unread.find(|it| differs(&it.name, &it.value)) {
-                return Some(
-                    model.violation(id, format!("The attribute '{}' is ignored", attribute.written)),
-                );
+            if let Some(attribute) = unread.find(|it| differs(&it.name, &it.value))
+                && let Some(warning) =
+                    model.ignored_part(id, format!("The attribute '{}' is ignored", attribute.written), true)
+            {
+                return Some(warning);
             }
         }
         None
@@ -83,15 +115,45 @@ pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> 
 
 /// The properties in a graph that the engine does not use.
 pub(super) fn in_process(process: &Process) -> impl Iterator<Item = Violation> {
-    let found = process
-        .elements
-        .iter()
-        .flat_map(|element| unused_properties(process, element).map(move |text| (element, text)));
-    found
-        .filter_map(|(element, message)| traps::warning(process, element, traps::IGNORED, message.to_owned()))
+    process.elements.iter().flat_map(move |element| {
+        let unused =
+            unused_properties(process, element).map(|(message, is_fault)| (message.to_owned(), is_fault));
+        unused.chain(unknown_names(element).map(|message| (message, true))).filter_map(
+            move |(message, is_fault)| {
+                let warning = traps::warning(process, element, traps::IGNORED, message)?;
+                Some(if is_fault { warning.into_fault(REMEDY, traps::IGNORED) } else { warning })
+            },
+        )
+    })
 }
 
-fn unused_properties(process: &Process, element: &Element) -> impl Iterator<Item = &'static str> + use<> {
+/// Describes the properties and headers that have Tidemill's prefix, but none of its names.
+fn unknown_names(element: &Element) -> impl Iterator<Item = String> {
+    let properties = element.properties.iter().map(|(name, _)| ("property", name.trim()));
+    let headers = element.task_headers.pairs().iter().map(|(name, _)| ("header", &**name));
+    properties.chain(headers).filter_map(|(kind, name)| {
+        const PREFIX: &str = "io.tidemill:";
+        name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX))?;
+        let known = if kind == "header" {
+            OWN_HEADERS.to_vec()
+        } else {
+            [OWN_PROPERTIES, retry_policy::SETTINGS].concat()
+        };
+        let is_known = name.strip_prefix(PREFIX).is_some_and(|rest| known.contains(&rest));
+        (!is_known).then(|| {
+            format!(
+                "The {kind} '{name:.100}' is ignored; the names after '{PREFIX}' are {}",
+                known.join(", ")
+            )
+        })
+    })
+}
+
+/// Each with whether it is a fault.
+fn unused_properties(
+    process: &Process,
+    element: &Element,
+) -> impl Iterator<Item = (&'static str, bool)> + use<> {
     use ElementType::*;
     let (kind, event) = (element.element_type, element.event_type);
     let throws = |wanted| event == wanted && matches!(kind, IntermediateThrowEvent | EndEvent);
@@ -133,21 +195,24 @@ fn unused_properties(process: &Process, element: &Element) -> impl Iterator<Item
             "The called decision is ignored, because this is not a business rule task",
         ),
         (
-            element.user_task.is_some() && !matches!(kind, UserTask | StartEvent),
-            "The form of this element is ignored",
-        ),
-        (
             source.is_some_and(|source| !chooses(source)),
             "The condition is ignored, and the flow is always taken. Only exclusive and inclusive gateways evaluate conditions",
-        ),
-        (
-            source.is_some_and(|source| chooses(source) && source.default_flow == Some(element.index)),
-            "The condition of a default flow is ignored",
         ),
         (
             element.default_flow.is_some() && element.outgoing.len() > 1 && !chooses(element),
             "The default flow is always taken, like all others. Only exclusive and inclusive gateways choose flows",
         ),
     ];
-    parts.into_iter().filter_map(|(is_unused, message)| is_unused.then_some(message))
+    let harmless = [
+        (
+            element.user_task.is_some() && !matches!(kind, UserTask | StartEvent),
+            "The form of this element is ignored",
+        ),
+        (
+            source.is_some_and(|source| chooses(source) && source.default_flow == Some(element.index)),
+            "The condition of a default flow is ignored",
+        ),
+    ];
+    let all = parts.map(|part| (part, true)).into_iter().chain(harmless.map(|part| (part, false)));
+    all.filter_map(|((is_unused, message), is_fault)| is_unused.then_some((message, is_fault)))
 }

@@ -113,6 +113,18 @@ impl Declaration {
         Webhook::parse(self.trigger, self.message_name.as_deref(), properties)
     }
 
+    /// Whether a request needs neither credentials nor a signature.
+    pub fn is_open(&self) -> bool {
+        self.parse().is_ok_and(|it| it.authentication == Authentication::None && it.signature.is_none())
+    }
+
+    /// Whether the element accepts the findings of a rule.
+    pub fn accepts(&self, rule: &str) -> bool {
+        let lists =
+            self.properties.iter().filter(|(name, _)| name.trim() == crate::bpmn::traps::IGNORE_FINDINGS);
+        lists.flat_map(|(_, list)| list.split(',')).any(|name| name.trim() == rule)
+    }
+
     /// Creates a violation of the element.
     pub fn violation(&self, message: impl Into<String>) -> Violation {
         Violation::new(&*self.element_id, self.element_type.name(), message)

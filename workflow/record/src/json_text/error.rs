@@ -1,6 +1,6 @@
 //! Errors of JSON texts and their positions.
 
-use crate::message_pack::DEPTH_MAX;
+use super::{DEPTH_MAX, ENTRY_NAME_BYTES_MAX};
 
 /// Why a JSON text cannot be converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,9 +16,12 @@ pub enum JsonError {
     /// An integer of more than 64 bits.
     #[error("an integer does not fit in 64 bits")]
     IntegerTooLarge,
-    /// Arrays and objects are nested deeper than [`DEPTH_MAX`].
+    /// Arrays and objects are nested too deeply.
     #[error("more than {DEPTH_MAX} levels of nesting")]
     TooDeep,
+    /// The name of an entry is too long.
+    #[error("a name of more than {ENTRY_NAME_BYTES_MAX} bytes")]
+    NameTooLong,
 }
 
 /// The error of the parser, with an offset instead of line and column.
@@ -27,6 +30,7 @@ pub(super) enum ParseError {
     Malformed(usize),
     IntegerTooLarge,
     TooDeep,
+    NameTooLong,
 }
 
 impl ParseError {
@@ -40,6 +44,7 @@ impl ParseError {
                 JsonError::Malformed { line, column: before.len() - line_start + 1 }
             }
             Self::IntegerTooLarge => JsonError::IntegerTooLarge,
+            Self::NameTooLong => JsonError::NameTooLong,
             Self::TooDeep => JsonError::TooDeep,
         }
     }

@@ -9,11 +9,15 @@ mod long_header;
 mod number;
 mod string;
 
-use crate::message_pack::{self, DEPTH_MAX};
+use crate::message_pack;
 pub use error::JsonError;
 use error::{ParseError, ParseResult};
 use long_header::LongHeader;
 
+/// The maximal nesting depth. Camunda's Java client parses 1,000 levels, including those of the response around a variable.
+const DEPTH_MAX: usize = 900;
+/// The maximal length of a name that it parses, bytes.
+const ENTRY_NAME_BYTES_MAX: usize = 50_000;
 /// The maximal length of an unknown word that error positions take into account, bytes.
 const WORD_BYTES_MAX: usize = 256;
 
@@ -112,10 +116,7 @@ impl Parser<'_, '_> {
         loop {
             match self.short_string(self.at) {
                 Some(end) => self.at = end,
-                None => match self.next()? {
-                    quote @ (b'"' | b'\'') => self.string(quote)?,
-                    _ => return self.unexpected(),
-                },
+                None => self.long_name()?,
             }
             if self.next()? != b':' {
                 return self.unexpected();
@@ -127,6 +128,14 @@ impl Parser<'_, '_> {
                 return self.close(start, length, true);
             }
         }
+    }
+
+    fn long_name(&mut self) -> ParseResult {
+        let quote @ (b'"' | b'\'') = self.next()? else { return self.unexpected() };
+        let start = self.out.len();
+        self.string(quote)?;
+        // The header of such a string has three bytes.
+        if self.out.len() - start > 3 + ENTRY_NAME_BYTES_MAX { Err(ParseError::NameTooLong) } else { Ok(()) }
     }
 
     fn array(&mut self, depth: usize) -> ParseResult {

@@ -10,6 +10,7 @@ mod run;
 mod script;
 mod spilling;
 mod suspension;
+mod transit;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,6 +52,8 @@ struct Runs<'g> {
     wait_states: WaitStateCheck,
     comparison_count: usize,
     disturbance_count: usize,
+    /// Whether an event was delayed, and the timers that follow it with it. Due dates are then not compared.
+    has_late_timers: bool,
     /// The steps executed so far, printed if the test fails.
     history: Vec<String>,
 }
@@ -91,6 +94,7 @@ impl<'g> Runs<'g> {
             wait_states: WaitStateCheck::default(),
             comparison_count: 0,
             disturbance_count: 0,
+            has_late_timers: false,
             history: Vec::new(),
         }
     }
@@ -102,13 +106,15 @@ impl<'g> Runs<'g> {
 
     /// Returns whether anything has changed.
     fn compare_facts(&mut self) -> Result<bool, String> {
-        let has_changed = !self.undisturbed.observer.changes.is_empty();
+        let (has_changed, has_late_timers) =
+            (!self.undisturbed.observer.changes.is_empty(), self.has_late_timers);
         let [expected, actual] = [&mut self.undisturbed, &mut self.disturbed].map(|run| {
             let mut facts: BTreeMap<String, String> = std::mem::take(&mut run.observer.changes);
             facts.extend(run.observer.work_by_path().into_iter().fold(
                 BTreeMap::new(),
                 |mut open, (path, _)| {
-                    open.entry(path)
+                    let end = path.find(" at ").filter(|_| has_late_timers).unwrap_or(path.len());
+                    open.entry(path[..end].to_owned())
                         .and_modify(|text: &mut String| text.push_str(" and open again"))
                         .or_insert("open".to_owned());
                     open

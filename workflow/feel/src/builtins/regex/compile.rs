@@ -176,7 +176,8 @@ impl Compiler {
     fn push(&mut self, instruction: Instruction) -> Option<u32> {
         self.bytes += size_of::<Instruction>();
         self.pattern.program.push(instruction);
-        (self.bytes <= REGEX_SIZE_BYTES_MAX).then(|| self.here() - 1)
+        (!budget::exceeds(self.bytes, REGEX_SIZE_BYTES_MAX, budget::Exceeded::Pattern))
+            .then(|| self.here() - 1)
     }
 
     /// Reserves an instruction whose target is not known yet.

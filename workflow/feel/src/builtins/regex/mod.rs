@@ -42,7 +42,7 @@ struct Entry {
 impl RegexCache {
     /// Returns the compiled pattern, or `None` if it is invalid.
     pub(super) fn get(&mut self, source: &str, flags: &str) -> Option<Rc<Pattern>> {
-        if source.len() > PATTERN_BYTES_MAX {
+        if budget::exceeds(source.len(), PATTERN_BYTES_MAX, budget::Exceeded::Pattern) {
             return None;
         }
         // The cost is that of a full cache, whatever it contains.

@@ -124,7 +124,7 @@ impl<'a> Checker<'a> {
 
     fn warn(&mut self, node: NodeId, message: String) {
         if self.warnings.len() <= DEPLOYMENT_WARNINGS_MAX {
-            self.warnings.push(self.model.violation(node, message));
+            self.warnings.extend(self.model.ignored_part(node, message, true));
         }
     }
 

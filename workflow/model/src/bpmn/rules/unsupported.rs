@@ -1,5 +1,5 @@
 //! Reports the Camunda extensions that the engine would otherwise ignore silently. Unknown `zeebe:` elements and attributes
-//! get a warning, because Zeebe ignores them too. References to secrets that would not be resolved are rejected.
+//! are faults, although Zeebe ignores them. References to secrets that would not be resolved are rejected.
 
 use super::Checker;
 use crate::xml::{Attribute, Namespace, NodeId};
