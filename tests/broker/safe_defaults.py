@@ -8,7 +8,18 @@ import time
 
 from tests.broker.documents import Documents
 from tests.broker.rest_connector import Mock, Tasks, connectors
-from tests.harness import PASSWORD, PROCESSES, Broker, Suite, contains, eventually, expect, same, temporary_directory, tidemill
+from tests.harness import (
+    PASSWORD,
+    PROCESSES,
+    Broker,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    same,
+    temporary_directory,
+    tidemill,
+)
 from tests.sinks.exports import add, dead_letters, wait_for_failure, wait_until_exported
 from tests.sinks.targets import Directory, Receiver
 

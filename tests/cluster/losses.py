@@ -20,7 +20,19 @@ from datetime import UTC, datetime
 
 from tests.broker.documents import Documents
 from tests.broker.rest_connector import Mock, connectors, model
-from tests.harness import OUTAGE, PROCESSES, Cluster, Suite, contains, default_seed, eventually, expect, retry, temporary_directory, tidemill
+from tests.harness import (
+    OUTAGE,
+    PROCESSES,
+    Cluster,
+    Suite,
+    contains,
+    default_seed,
+    eventually,
+    expect,
+    retry,
+    temporary_directory,
+    tidemill,
+)
 from tests.sinks.targets import Receiver
 
 suite = Suite("losses")

@@ -68,7 +68,7 @@ fn settings_of(broker: usize, hosts: &[String], given: &Settings) -> Settings {
         shared: ClusterFlags {
             auth: Some(AuthChoice::Basic),
             backup_log: Some(true),
-            backup_interval_seconds: BACKUP_INTERVAL_SECONDS.try_into().ok(),
+            backup_interval_seconds: Some(BACKUP_INTERVAL_SECONDS),
             backup_retention_seconds: BACKUP_RETENTION_SECONDS.try_into().ok(),
             ..ClusterFlags::default()
         },

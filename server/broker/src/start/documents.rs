@@ -50,7 +50,7 @@ pub(crate) fn start(
         && !identity.isolated
     {
         let (external, now_ms) = (options.document_store.as_ref(), clock.wall().ms());
-        let location = external.or(Some(&local).filter(|_| !directory.has_peers()));
+        let location = external.or((!directory.has_peers()).then_some(&local));
         check_relocation(directory.path(), &local, location, now_ms)
             .map_err(|it| Fatal::new(ExitCode::Configuration, it.to_string()))?;
     }

@@ -22,6 +22,8 @@ use tidemill_outbound::{self as outbound, ClientTls, RequestOptions, Routing};
 
 use crate::DOWNLOAD_BYTES_MAX;
 
+type WeakCredentials = Weak<dyn CredentialProvider<Credential = AwsCredential>>;
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the response to an empty request. It leaves time to retry on a connection that was silently dropped.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,7 +37,7 @@ const IDLE_COUNT_MAX: usize = 32;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connector {
     /// The credentials and the region of a client for S3. They exist only once that is built.
-    pub(crate) s3: Arc<OnceLock<(Weak<dyn CredentialProvider<Credential = AwsCredential>>, String)>>,
+    pub(crate) s3: Arc<OnceLock<(WeakCredentials, String)>>,
 }
 
 struct Service {

@@ -78,7 +78,7 @@ impl RestorePoint {
     pub fn read_changed_documents(
         &self,
         store: &Store,
-        each: &mut dyn FnMut(&str, &[u8]) -> Result<(), BackupError>,
+        each: &mut impl FnMut(&str, &[u8]) -> Result<(), BackupError>,
     ) -> Result<(), BackupError> {
         self.archived_documents(store)?
             .iter()

@@ -60,15 +60,6 @@ pub fn reject_if_lost(context: &mut Context<'_, '_, '_>, message_key: i64) {
     context.buffers.give(bytes);
 }
 
-/// Whether a client waits for this message, and no process instance is about to receive it.
-pub fn is_lost(context: &Context<'_, '_, '_>, message_key: i64) -> bool {
-    context
-        .state
-        .message_correlations
-        .row(&message_key)
-        .is_some_and(|value| !can_be_received(context, &value))
-}
-
 fn find(context: &mut Context<'_, '_, '_>, message_key: i64) -> Option<Vec<u8>> {
     let bytes = context.state.message_correlations.get(&message_key)?;
     Some(context.buffers.copy(bytes))

@@ -134,6 +134,11 @@ pub fn correlating(
         || context.state.is_suspended(instance)
         || context.state.is_catching_up(instance);
     let is_timed = (subscription.is_ordered || needs_time) && message.time_to_live >= 0;
+    if subscription.root_key < 0 && subscription.reached_at >= 0 && message.deadline >= 0 {
+        // A late subscription continues an earlier input.
+        let at_ms = published_at(&message).min(message.deadline).max(subscription.reached_at);
+        context.origin.at_ms = context.origin.at_ms.min(at_ms);
+    }
     let value = MessageSubscriptionValue {
         message_key,
         published_at: if is_timed { published_at(&message) } else { -1 },

@@ -15,6 +15,8 @@ const RETRY_MS: i64 = 100;
 /// Subscriptions that take this long are delayed by a fault.
 const DELAY_MS_MIN: i64 = 2_000;
 
+const NO_DELAY: (i64, i64) = (i64::MAX, i64::MIN);
+
 /// The approximate size of the index entries of a message.
 const INDEX_BYTES: usize = 128;
 
@@ -25,9 +27,9 @@ pub(super) struct Transit {
     pub checked_until_ms: i64,
     /// The value that `checked_until_ms` gets when the current round of resending ends.
     pub round_until_ms: i64,
-    /// The time of the oldest input that has sent a command with a delay, and when it has done so.
-    origin_ms: i64,
-    origin_sent_ms: i64,
+    /// For an earlier and a later group of commands that were sent with a delay: the time of the oldest input, and when the last
+    /// one was sent.
+    delayed: [(i64, i64); 2],
     /// Messages with a later deadline must not expire.
     expiry_until_ms: i64,
     retry_ms: i64,
@@ -39,8 +41,7 @@ impl Transit {
     pub const UNKNOWN: Self = Self {
         checked_until_ms: i64::MIN,
         round_until_ms: i64::MAX,
-        origin_ms: i64::MAX,
-        origin_sent_ms: 0,
+        delayed: [NO_DELAY; 2],
         expiry_until_ms: i64::MAX,
         retry_ms: 0,
         overdue: ((0, 0), (0, 0), 0),
@@ -53,14 +54,15 @@ impl Engine {
         if self.is_at_rest() && self.state.pending_subscriptions.is_empty() {
             return i64::MAX;
         }
-        let first = (self.transit.checked_until_ms, i64::MIN, 0, 0);
+        let (first, [earlier, later]) =
+            ((self.transit.checked_until_ms, i64::MIN, 0, 0), self.transit.delayed);
         let unindexed =
             self.backlog.unindexed(&self.state).next().and_then(|at| self.state.pending_command(at));
         let times = [
             self.state
                 .pending_subscriptions
                 .first_from(first)
-                .map(|(sent_ms, ..)| sent_ms.min(self.transit.origin_ms)),
+                .map(|(sent_ms, ..)| sent_ms.min(earlier.0).min(later.0)),
             self.backlog.running_since_ms(),
             unindexed.map(|command| command.header.timestamp),
         ];
@@ -71,12 +73,14 @@ impl Engine {
     pub(super) fn note_transit(&mut self, timestamp: i64) {
         let first =
             self.state.pending_subscriptions.first_from((self.transit.checked_until_ms, i64::MIN, 0, 0));
-        let transit = &mut self.transit;
-        if first.is_none_or(|(sent_ms, ..)| sent_ms > transit.origin_sent_ms) {
-            transit.origin_ms = i64::MAX;
+        let [earlier, later] = &mut self.transit.delayed;
+        if self.origin.at_ms < timestamp {
+            *later = (later.0.min(self.origin.at_ms), timestamp);
         }
-        if first.is_some() && self.origin.at_ms < timestamp && self.origin.at_ms < transit.origin_ms {
-            (transit.origin_ms, transit.origin_sent_ms) = (self.origin.at_ms, timestamp);
+        for _ in 0..2 {
+            if first.is_none_or(|(sent_ms, ..)| sent_ms > earlier.1) {
+                *earlier = std::mem::replace(later, NO_DELAY);
+            }
         }
     }
 

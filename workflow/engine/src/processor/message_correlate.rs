@@ -39,7 +39,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     new_key.store(context, message_key, None);
     correlation_clients::begin(context, &MessageCorrelationValue { message_key, ..value });
     correlate_to_all(context, &message, message_key);
-    if !may_wait || !correlation_clients::is_lost(context, message_key) {
+    if !may_wait || context.state.pending_starts_of(message_key).next().is_some() {
         context.event(message_key, ValueType::Message, MessageIntent::Expired, &message);
         correlation_clients::reject_if_lost(context, message_key);
     }

@@ -21,7 +21,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let Some(new_key) = events::check(context, &Request::publication(&value))? else { return Ok(()) };
     let id = texts_hash(&[value.name, value.correlation_key, value.message_id]);
-    if !value.message_id.is_empty() && !release_id(context, id) {
+    if !value.message_id.is_empty() && !release_id(context, id, value.time_to_live) {
         let id = value.message_id;
         let reason = format!(
             "Expected to publish a new message with id '{id}', \
@@ -53,10 +53,14 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 }
 
 /// Whether a message ID is free. A message that has passed its deadline gives way to the new one.
-fn release_id(context: &mut Context<'_, '_, '_>, id: u128) -> bool {
+fn release_id(context: &mut Context<'_, '_, '_>, id: u128, time_to_live: i64) -> bool {
     let Some(NumberRow { number: key }) = context.state.message_ids.row(&id) else { return true };
     let is_overdue = context.state.message(key).is_some_and(|it| it.deadline <= context.now_ms());
     if is_overdue && context.config.awaits_subscriptions {
+        // Such a message does not need its ID afterwards, so both can wait for subscriptions.
+        if time_to_live <= 0 {
+            return true;
+        }
         super::message_expire::expire_one(context, key);
     }
     !context.state.message_ids.contains(&id)

@@ -6,6 +6,7 @@
 //! The owner makes each copy equal to its files. Its disk may be new or old, so after a start it first takes the letters that
 //! only a copy has. The copies of a broker that has left the cluster become the letters of a remaining one.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fs;
 use std::sync::Mutex;
@@ -127,9 +128,9 @@ impl DeadLetterStore {
         let mut cache = locked(&self.copies.digests);
         cache.retain(|subject, (version, _)| versions.get(subject) == Some(version));
         for (subject, version) in versions {
-            if !cache.contains_key(&subject) {
-                let digest = digest_of(&ignore_missing(self.content(&subject)).map_err(unusable)?);
-                cache.insert(subject, (version, digest));
+            if let Entry::Vacant(entry) = cache.entry(subject) {
+                let digest = digest_of(&ignore_missing(self.content(entry.key())).map_err(unusable)?);
+                entry.insert((version, digest));
             }
         }
         Ok(cache
@@ -212,8 +213,11 @@ impl Sending {
             content.clear();
         }
         let (kept, digest) = (if is_start(&content) { copy.0 } else { 0 }, digest_of(&content));
+        if digest == copy {
+            return Ok(());
+        }
         let mut offset = 0;
-        while digest != copy {
+        loop {
             let rest = &content[kept + offset..];
             let (chunk, is_last) = (&rest[..rest.len().min(CHUNK_BYTES)], rest.len() <= CHUNK_BYTES);
             let (subject, base64, result) =
@@ -221,10 +225,9 @@ impl Sending {
             broker.peers.copies(peer, Request::Write { subject, kept, offset, base64, result })?;
             offset += chunk.len();
             if is_last {
-                break;
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     /// Adopts the local copies whose owner has left the cluster.
