@@ -1,4 +1,4 @@
-"""Deployments that release 0.2 accepted: very large models, and extensions that Camunda ignores."""
+"""Very large models, and extensions that Camunda ignores."""
 
 import sys
 
@@ -36,9 +36,10 @@ def large_model():
         same(sorted(row["processInstanceKey"] for row in found), sorted(keys))
 
 
-@suite.check("an unknown attribute is reported in the response, by the CLI and in the log")
+@suite.check("a warning is reported in the response, by the CLI and in the log")
 def warnings():
-    text, warning = model("p", attributes='retrys="5"'), "The unknown attribute 'retrys' of 'zeebe:taskDefinition' is ignored"
+    text = model("p").replace("</extensionElements>", '<zeebe:assignmentDefinition assignee="a"/></extensionElements>', 1)
+    warning = "The element 'zeebe:assignmentDefinition' is ignored"
     for partitions in (1, 2):
         with Broker(partitions=partitions) as broker:
             expect("warnings" not in broker.deploy({"p.bpmn": model("p")}), "a clean model has warnings")
@@ -47,8 +48,19 @@ def warnings():
             (broker.directory / "p.bpmn").write_text(text)
             contains(broker.run("deploy", broker.directory / "p.bpmn").stderr, "warning: ", warning)
             eventually("the log line", lambda: broker.log_lines("WARN", warning))
-            broker.create("p")
-            same([job["retries"] for job in broker.activate("p")], [3])
+
+
+@suite.check("a model with an unknown attribute is rejected, unless it accepts that")
+def faults():
+    text = model("p", attributes='retrys="5"')
+    accepted = '<zeebe:properties><zeebe:property name="io.tidemill:ignoreFindings" value="ignored"/></zeebe:properties>'
+    with Broker(partitions=1) as broker:
+        path = broker.directory / "p.bpmn"
+        path.write_text(text)
+        broker.fails(("work", "The unknown attribute 'retrys'", "io.tidemill:ignoreFindings"), "deploy", path)
+        broker.deploy({"p.bpmn": text.replace("</extensionElements>", accepted + "</extensionElements>", 1)})
+        broker.create("p")
+        same([job["retries"] for job in broker.activate("p")], [3])
 
 
 if __name__ == "__main__":

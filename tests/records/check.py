@@ -31,6 +31,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 # Milliseconds of silence that end a step, in each attempt. Longer ones are too long for scenarios with short timers.
 QUIET_MS = (100, 250, 600, 250, 250)
 UNSUPPORTED = HERE / "unsupported.txt"
+# A broker rejects their models. The engine's tests compare their streams, as those of versions that were deployed earlier.
+REJECTED = {"condition_order", "mappings_ignored"}
 
 
 def drive(names, io, quiet_ms, folder):
@@ -67,7 +69,7 @@ def main():
     shutil.rmtree(options.out, ignore_errors=True)
     options.out.mkdir(parents=True)
     number, count = map(int, options.part.split("/"))
-    names = (options.names or all_scenarios())[number - 1::count]
+    names = (options.names or [name for name in all_scenarios() if name not in REJECTED])[number - 1::count]
     unsupported = compare.read_unsupported(UNSUPPORTED, set(names) | set(all_scenarios()))
     exactly = argparse.Namespace(ignore=[], records_only=False)
     left = names
