@@ -268,7 +268,7 @@ def odd_numbers(client):
 
 
 def lenient_documents(client):
-    deep = nested_json(1000)
+    deep = nested_json(899)
     for text, expected in (("{'a':1}", '"a":1'), ('{"a":"\\ud800"}', '"a":"?"'), (deep, deep[1:-1])):
         client.call("CreateProcessInstance", create(text.replace("{", '{"type":"lenient",', 1)))
         (job,) = client.activate("lenient", wait_ms=30_000)

@@ -163,7 +163,7 @@ fn numbers_and_strings_are_bounded() {
     check("1e900000000 + 1", "NUMBER");
     check("9.999999 ** 999999999", "N");
     check("round up(5.5, 2000000000)", "NULL");
-    for source in ["1e900000000 * 1e900000000", "product(1e900000000, 1e900000000)"] {
+    for source in ["1e900000000 ** 3", "product(1e900000000, 1e900000000, 1e900000000)"] {
         check(source, "failure: A number has more than");
     }
     check("1 / 0", "NULL");

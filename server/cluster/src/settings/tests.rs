@@ -130,7 +130,7 @@ fn random_restarts_and_lost_disks_weaken_nothing_by_omission() {
         for _ in 0..12 {
             let broker = random.below(count as u64) as usize;
             let is_wiped = count > 1 && random.below(4) == 0;
-            let given = [None, None, Some(7), Some(36_500), Some(40_000)][random.below(5) as usize];
+            let given = [None, None, Some(7), Some(90), Some(36_500)][random.below(5) as usize];
             let is_removed = given.is_none() && flags[broker].is_some() && !is_wiped && expected < 36_500;
             flags[broker] = given.or(is_removed.then_some(36_500));
             expected = flags.iter().map(|it| it.unwrap_or(expected)).max().unwrap();

@@ -3,9 +3,9 @@
 
 use super::{Model, rules, traps};
 use crate::graph::{Element, ElementType, EventType, Process};
-use crate::retry_policy;
 use crate::violation::Violation;
 use crate::xml::{Namespace, NodeId};
+use crate::{retry_policy, secret_inputs};
 
 /// XML elements that only describe a model, or that are read after the graph is built.
 const DESCRIPTIVE: [&str; 25] = [
@@ -131,6 +131,8 @@ pub(super) fn in_process(process: &Process) -> impl Iterator<Item = Violation> {
 fn unknown_names(element: &Element) -> impl Iterator<Item = String> {
     let properties = element.properties.iter().map(|(name, _)| ("property", name.trim()));
     let headers = element.task_headers.pairs().iter().map(|(name, _)| ("header", &**name));
+    // The builder adds this one.
+    let headers = headers.filter(|(_, name)| *name != secret_inputs::HEADER);
     properties.chain(headers).filter_map(|(kind, name)| {
         const PREFIX: &str = "io.tidemill:";
         name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX))?;
