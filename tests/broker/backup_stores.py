@@ -329,7 +329,8 @@ def archive_class():
         chunks = {name for name in s3.objects if "/chunks/" in name}
         eventually("the check", lambda: sum(("GET", name) in s3.requests for name in chunks) > len(chunks) // 2)
         s3.archived |= chunks
-        broker.run("backup", "create", 2)
+        # It fails if a check finds one of its chunks unreadable meanwhile.
+        broker.run("backup", "create", 2, check=False)
 
         def is_repaired():
             newest = max(broker.json("backup", "list")["items"], key=lambda it: it["beganMs"] or 0)

@@ -18,6 +18,7 @@ USAGE = 2
 ARGUMENTS = {
     "deploy": "{model}", "replay": "{model}", "document upload": "{model}", "document download": "id", "document link": "id",
     "create": "p", "save-test": "{key}", "worker": "p", "resume": "--all --yes", "cluster change": "--partitions 2",
+    "document delete": "id --yes", "delete instance": "{key} --yes",
 }
 
 
