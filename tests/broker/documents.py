@@ -139,7 +139,7 @@ def standalone():
         same(client.submit("/batch", *[form_part("files", b"", "many")] * 100).status, 201)
         listed = broker.run("document", "list").stdout
         same((listed.count("from-cli"), listed.count("many")), (1, 100))
-        broker.run("document", "delete", "from-cli")
+        broker.run("document", "delete", "from-cli", "--yes")
         same(client.download(json.loads(text)).status, 404)
 
 

@@ -316,7 +316,9 @@ def migrated():
 def mistakes():
     header = COMPLETER.replace("completedByVariable", "excludedUsers")
     twice = (excluding("a") + excluding("b")).replace("</zeebe:properties><zeebe:properties>", "")
-    for mistake in (header, twice, excluding("a").replace("excluded", "exclude"), *map(excluding, ("[a, b]", " =a", ""))):
+    for mistake in (header, excluding("a").replace("excluded", "exclude")):
+        contains(str(broker.deploy(resources("mistaken", ANYONE + mistake), status=400)), "is ignored")
+    for mistake in (twice, *map(excluding, ("[a, b]", " =a", ""))):
         contains(str(broker.deploy(resources("mistaken", ANYONE + mistake))), "cannot be enforced")
         contains(broker.find("incidents", processInstanceKey=broker.create("mistaken"))[0]["errorMessage"], "excludedUsers")
 

@@ -285,7 +285,7 @@ def sinks():
             for name in ("removed", "resumed", "replaced"):
                 add(first, name, targets[name].settings())
             third.stop()
-            second.run("sinks", "remove", "removed")
+            second.run("sinks", "remove", "removed", "--yes")
             third.start()
             # The broker may or may not know of the removal yet.
             third.run("sinks", "resume", "removed", check=False)
