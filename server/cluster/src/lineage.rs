@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The metadata entry with the lineage of a cluster that was restored, promoted or upgraded.
 pub const LINEAGE_ENTRY: &str = "lineage";
-/// What a copy does not do, and how to end that.
+/// The status message of a restored cluster that has not replaced its original.
 pub const COPY_NOTICE: &str = "this cluster was restored from a backup, so its connectors and sinks are paused; if the original \
                                has stopped for good, run `tidemill cluster replace-original`";
 /// A cluster forgets older ancestors.
@@ -69,7 +69,7 @@ impl Lineage {
         self.replaces_parent.unwrap_or(self.standby_of.is_some())
     }
 
-    /// Why it must not write to a target, if there is a reason. `owner` is the JSON of the lineage that has claimed the target.
+    /// Returns an error message if a target belongs to an unrelated cluster. `owner` is the JSON of the claiming lineage.
     pub fn refusal_by(&self, owner: &str) -> Option<String> {
         match serde_json::from_str(owner).map(|owner| self.foreign_owner(&[owner])) {
             Ok(other) => other.map(|owner| {
@@ -79,7 +79,7 @@ impl Lineage {
         }
     }
 
-    /// Its stored form.
+    /// Serializes the lineage as JSON.
     pub fn json(&self) -> String {
         serde_json::to_string(self).expect("plain data")
     }

@@ -163,9 +163,9 @@ pub const WORKERS_PER_TYPE_MAX: usize = 16;
 pub const PUSHED_PER_ENTRY_MAX: usize = 64;
 /// How long a subscription command to another partition can be unanswered before it is sent again, ms.
 pub const RESEND_INTERVAL_MS: i64 = 10_000;
-/// The same after a change of leader, which loses commands. It grows with the time since the change.
+/// The resend interval just after a leader change, which can lose commands. It then grows to [`RESEND_INTERVAL_MS`].
 pub const RESEND_INTERVAL_MS_MIN: i64 = 250;
-/// The same while a topic grows, because partitions drop commands that they are not ready for.
+/// The resend interval while a topic grows, because partitions drop commands that they are not ready for.
 pub const RESEND_INTERVAL_GROWING_MS: i64 = 500;
 /// The number of rows that one step of a growth scans, and after which a chunk starts no further slot or resource.
 pub const GROWTH_ITEMS_SOFT: usize = 200;

@@ -52,12 +52,12 @@ pub struct Entry {
     /// The cluster that has added or resumed it; 0 if that is unknown.
     #[serde(default)]
     pub cluster_id: u64,
-    /// What the cluster knows of a sink that a configuration file defines.
+    /// Set if a configuration file defines the sink, or has defined it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configured: Option<Configured>,
 }
 
-/// The facts about a configured sink that have to outlast its section, and the disks.
+/// The replicated state of a configured sink. It survives the removal of its section, and the loss of a disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Configured {

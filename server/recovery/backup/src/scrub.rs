@@ -212,7 +212,7 @@ impl Scrubber {
             });
             let result = BackupError::of_object(result)?;
             let is_unreadable = result.as_ref().is_err_and(BackupError::is_unreadable);
-            // What has made one object unreadable, such as a lifecycle rule, usually affects others of its age.
+            // The cause, such as a lifecycle rule, usually affects other objects too, so verify them all again.
             if is_unreadable && !is_flagged && is_slow {
                 self.verified.retain(|_, (_, round)| *round == self.round);
                 (spent, self.debt, is_suspicious) = (0, 0, true);

@@ -84,7 +84,7 @@ pub fn creating<'v>(
     value
 }
 
-/// The time of the last question to the partition of a subscription. An answer covers all messages from before that time.
+/// The time of the last request to the partition of a subscription. The response covers all earlier messages.
 pub fn asked_at(value: &ProcessMessageSubscriptionValue<'_>) -> i64 {
     value.published_at.max(value.reached_at)
 }

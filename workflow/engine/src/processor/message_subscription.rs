@@ -62,7 +62,7 @@ fn acknowledge_create(context: &mut Context<'_, '_, '_>, value: &MessageSubscrip
         message_name: value.message_name,
         interrupting: value.interrupting,
         subscription_partition_id: context.config.partition_id.into(),
-        // It names the question that it answers.
+        // The time of the request, so that the receiver can ignore an outdated response.
         reached_at: value.published_at.max(value.reached_at),
         ..ProcessMessageSubscriptionValue::default()
     };

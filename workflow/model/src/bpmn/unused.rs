@@ -151,7 +151,7 @@ fn unknown_names(element: &Element) -> impl Iterator<Item = String> {
     })
 }
 
-/// Each with whether it is a fault.
+/// Returns a message for each unused property of an element, and whether it is a fault.
 fn unused_properties(
     process: &Process,
     element: &Element,

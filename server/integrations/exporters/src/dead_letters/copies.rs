@@ -81,7 +81,7 @@ pub enum Response {
     Written,
 }
 
-/// What an owner knows of its copies.
+/// The replication state of this broker's dead letters.
 #[derive(Default)]
 struct Sending {
     /// The copies from which it has taken the letters that it lacked.
