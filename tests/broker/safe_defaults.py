@@ -1,10 +1,12 @@
 """Defaults that keep data: documents in the log archive, stores and targets that change owners, copies, and confirmations."""
 
+import contextlib
 import json
 import random
 import shutil
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from tests.broker.documents import Documents
 from tests.broker.rest_connector import Mock, Tasks, connectors
@@ -88,6 +90,27 @@ def corrupt_document():
         eventually("a repair", lambda: len(list(folder.glob("backups/backups/*/complete"))) > 1)
         with restored(folder, "--to", "latest") as copy:
             Documents(copy).has(reference, b"contract")
+
+
+@suite.check("a restore fails without an archived document, and a new backup replaces it")
+def missing_document():
+    for lost in range(3):
+        with temporary_directory() as folder, backed_up(folder) as broker:
+            wait_until_archived(broker)
+            contents = [b"first", b"second", b"third"]
+            references = [Documents(broker).upload(it) for it in contents[:2]]
+            wait_until_archived(broker)
+            references.append(Documents(broker).upload(contents[2]))
+            wait_until_archived(broker)
+            broker.stop()
+            next(it for it in folder.glob("backups/documents/*/*") if contents[lost] in it.read_bytes()).unlink()
+            restore = ["backup", "restore", "--to", "latest", "--backup-store", f"file://{folder}/backups", "--data-dir", folder / "new"]
+            contains(tidemill(*restore, check=False).stderr, "an archived document is missing")
+            broker.start()
+            eventually("a repair", lambda folder=folder: len(list(folder.glob("backups/backups/*/complete"))) > 1, 90)
+            with restored(folder, "--to", "latest") as copy:
+                for reference, content in zip(references, contents, strict=True):
+                    Documents(copy).has(reference, content)
 
 
 @suite.check("a broker refuses a document store that lacks the documents of its last one")
@@ -312,6 +335,49 @@ def topics():
         broker.run("sinks", "skip", "hook")
         broker.fails("--force", "topic", "delete", "covered", "--yes")
         broker.run("topic", "delete", "covered", "--yes", "--force")
+
+
+@suite.check("a sink has every instance that was acknowledged while its topic was deleted")
+def topic_in_use():
+    with temporary_directory() as folder, Broker(partitions=1, flags=["--sink-dir", folder]) as broker:
+        receiver, keys = Receiver(folder), set()
+        add(broker, "hook", receiver.settings())
+        for number in range(5):
+            topic = f"topic{number}"
+            broker.run("topic", "create", topic)
+            broker.run("deploy", PROCESSES / "straight.bpmn", "--topic", topic)
+            with ThreadPoolExecutor(1) as pool:
+                deletion = pool.submit(broker.run, "topic", "delete", topic, "--yes", "--force", check=False)
+                while not deletion.done():
+                    with contextlib.suppress(AssertionError):
+                        keys.add(broker.create("straight", {}, topic))
+                    # The sink has to catch up once, or the deletion is refused.
+                    time.sleep(0.1 + 0.1 * number)
+            if deletion.result().returncode != 0:
+                broker.run("topic", "delete", topic, "--yes", "--force")
+        expect(keys, "an instance was created")
+        same(keys - {str(it["key"]) for it in receiver.read()}, set())
+
+
+@suite.check("a backup fails if it cannot read the records that a lagging sink needs")
+def corrupt_unexported():
+    with temporary_directory() as folder:
+        flags = ["--backup-store", f"file://{folder}/backups", "--sink-dir", folder, "--snapshot-log-bytes", "64KiB"]
+        with Broker(partitions=1, flags=flags) as broker:
+            receiver = Receiver(folder)
+            receiver.kill()
+            add(broker, "hook", receiver.settings())
+            broker.run("deploy", PROCESSES / "straight.bpmn")
+            broker.create("straight", {"text": "the unexported order"})
+            while not list(broker.data_dir.rglob("*.snapshot")):
+                broker.create("straight", {"text": "x" * 30_000})
+            broker.stop()
+            (segment,) = (it for it in broker.data_dir.glob("partitions/1/journal/*") if b"unexported order" in it.read_bytes())
+            segment.write_bytes(segment.read_bytes().replace(b"unexported order", b"corrupted record"))
+            broker.start()
+            broker.fails("sinks skip", "backup", "create", 1)
+            broker.run("sinks", "skip", "hook")
+            broker.run("backup", "create", 2)
 
 
 @suite.check("status fails before the size limit of the history deletes anything")

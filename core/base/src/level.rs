@@ -22,6 +22,8 @@ impl Level {
     pub const FIRST: Self = Self(0);
     /// The lowest level whose formats a broker writes. A cluster with a lower one reaches it when all brokers are upgraded.
     pub const OLDEST: Self = Self(4);
+    /// The formats of release 0.6.
+    pub const V0_6: Self = Self(5);
     /// The newest formats that this release knows.
     pub const LATEST: Self = Self(RELEASES.len() as u8 - 1);
 

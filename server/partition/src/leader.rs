@@ -11,16 +11,18 @@ use tidemill_record::frame::encoded;
 use tidemill_record::value::{ClusterValue, JobValue};
 use tidemill_record::{ClusterIntent, JobIntent, SliceOut, ValueType};
 
-use crate::Partition;
 use crate::cold_work::Missing;
 use crate::consensus::steps_text;
 use crate::membership::{MemberStep, ReplicaState, changed};
 use crate::state_machine::is_out_of_space;
+use crate::{Partition, Refusal};
 
 /// The maximum number of undelivered jobs that are yielded per turn.
 const YIELDED_IN_TURN_MAX: usize = 64;
 /// The maximum number of held inputs that are processed per turn.
 const HELD_IN_TURN_MAX: usize = 16;
+
+const CLOSED: Refusal = Refusal { message: "the topic is being deleted", transient: false };
 
 /// A command that the partition issues itself, so no client waits for a response.
 fn internal_command<'a>(
@@ -40,7 +42,9 @@ impl Partition {
     pub fn process(&mut self, command: &Command<'_>, now: Now, sent_ns: i64, scratch: &mut [u8]) {
         assert!(self.is_serving(), "only a serving leader processes commands");
         self.state.note_arrival(sent_ns, now.monotonic_ns);
-        if !self.pace(command, now) {
+        if now.monotonic_ns < self.closed_until_ns {
+            self.state.refuse_overloaded(command.request_id, CLOSED, self.log.committed());
+        } else if !self.pace(command, now) {
             self.process_admitted(command, now, sent_ns, scratch);
         }
     }
@@ -138,6 +142,9 @@ impl Partition {
             return true;
         }
         self.run_waiting(now, scratch);
+        if now.monotonic_ns < self.closed_until_ns {
+            return is_behind;
+        }
         self.yield_undelivered(now, scratch);
         if !self.fairness.prefers_leftovers {
             self.run_deferred(now, scratch);

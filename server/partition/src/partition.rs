@@ -19,6 +19,7 @@ use tidemill_raft::message::codec::FRAME_HEADER_BYTES;
 use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{Configuration, Leadership, NodeId, SuspectTail, generation_of};
 use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::{CloseForDeletion, Request};
 
 use crate::compiler::Compiler;
 use crate::consensus::Consensus;
@@ -130,6 +131,8 @@ pub struct Partition {
     pub(crate) loss: LossFile,
     /// When it started to transfer leadership in order to stop, monotonic ns. It accepts no commands afterward.
     pub(crate) leaving_since_ns: Option<u64>,
+    /// It writes no records before this time, because its topic is about to be deleted, monotonic ns.
+    pub(crate) closed_until_ns: u64,
     /// The index of the last entry of a forced recovery; 0 until it is appended.
     pub(crate) forced_at: u64,
     /// The earliest time at which that entry may be appended, monotonic ns; 0 until this replica is the leader.
@@ -459,6 +462,10 @@ impl Partition {
         if let Some(unavailable) = self.unavailable() {
             return Err(unavailable);
         }
+        if frame.question == CloseForDeletion::NAME {
+            self.closed_until_ns = now_ns + CloseForDeletion::SECONDS * 1_000_000_000;
+            self.refuse_waiting();
+        }
         self.state.query(frame, &mut self.consensus.raft);
         self.pump(now_ns);
         Ok(())
@@ -751,7 +758,11 @@ impl Partition {
     /// The next deadline for work that no command or completion triggers, monotonic ns.
     pub fn next_work_ns(&self, context: &Context<'_>) -> Option<u64> {
         // Internal work may be waiting for spilled rows.
-        let can_work = self.is_serving() && !self.is_recovering() && !self.spill.waiting.has_own();
+        let reopening = Some(self.closed_until_ns).filter(|until_ns| *until_ns > context.now.monotonic_ns);
+        let can_work = self.is_serving()
+            && !self.is_recovering()
+            && !self.spill.waiting.has_own()
+            && reopening.is_none();
         let due = self.next_due_ns(context.clock).filter(|_| can_work);
         let throttled = self.state.next_throttled_ns(context.now.monotonic_ns).filter(|_| can_work);
         let spill = self.spill.next_deadline_ns(&self.state.engine);
@@ -771,6 +782,7 @@ impl Partition {
             deferred,
             pause,
             recovery,
+            reopening,
             paced,
             self.next_hints_ns(),
         ]

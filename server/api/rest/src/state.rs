@@ -29,7 +29,7 @@ pub fn helper_thread_count(search_threads: usize) -> usize {
 pub type TextSource<T> = Arc<dyn Fn(&mut String) -> T + Send + Sync>;
 
 /// See [`Backends::check_exported`].
-pub type ExportCheck = Arc<dyn Fn(&tidemill_cluster::Topic, bool) -> Result<(), String> + Send + Sync>;
+pub type ExportCheck = Arc<dyn Fn(&tidemill_cluster::Topic, bool) -> Result<bool, String> + Send + Sync>;
 
 /// The broker's health, for probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -399,8 +399,10 @@ impl RunnerHandle {
         let state = self.control.lock();
         let acknowledged = state.acknowledged;
         // The leader reports the lag.
-        let is_behind =
-            matches!(state.duty, Duty::Run { .. }) && acknowledged.index < self.journal.readable_index();
+        let (is_running, readable) = (matches!(state.duty, Duty::Run { .. }), self.journal.readable_index());
+        let is_behind = is_running && acknowledged.index < readable;
+        // Followers can commit entries before the leader's disk has them.
+        let is_unreadable = is_running && readable < self.journal.committed_index();
         let lag = if is_behind { self.journal.record_count_from(acknowledged.next_position) } else { 0 };
         let entry_count = self.journal.durable_index().saturating_sub(acknowledged.index);
         SinkStatus {
@@ -409,7 +411,7 @@ impl RunnerHandle {
             state: state.sink_state(now.monotonic_ns),
             reason: state.failure.clone(),
             next_position: acknowledged.next_position,
-            lag_records: records_in(lag.unsigned_abs(), entry_count),
+            lag_records: records_in(lag.unsigned_abs(), entry_count).max(u64::from(is_unreadable)),
             lag_seconds: if is_behind { lag_seconds } else { 0.0 },
             held_log_bytes,
             applies_backpressure: self.hold.applies_backpressure(),

@@ -171,6 +171,7 @@ impl Partition {
             unfit_brokers: Vec::new(),
             loss: LossFile::read(&*files, &settings.directory),
             leaving_since_ns: None,
+            closed_until_ns: 0,
             forced_at: 0,
             recovery_due_ns: 0,
             deferred_write: None,

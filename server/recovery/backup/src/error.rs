@@ -3,8 +3,6 @@
 use thiserror::Error;
 use tidemill_core::{Cause, ContextError};
 
-const UNREADABLE: &str = "it cannot be read";
-
 /// Why a backup operation failed.
 #[derive(Debug, Error)]
 pub enum BackupError {
@@ -24,6 +22,8 @@ pub enum BackupError {
         object: String,
         /// What is wrong.
         what: String,
+        /// Whether the object may be intact, although the store does not return it.
+        is_unreadable: bool,
     },
     /// A setting is missing or invalid.
     #[error("{0}")]
@@ -54,16 +54,19 @@ impl BackupError {
     }
 
     pub(crate) fn corrupt(object: &str, what: impl Into<String>) -> Self {
-        Self::Corrupt { object: object.to_owned(), what: what.into() }
+        Self::Corrupt { object: object.to_owned(), what: what.into(), is_unreadable: false }
     }
 
     pub(crate) fn unreadable(object: &str, cause: &dyn std::fmt::Display) -> Self {
-        Self::corrupt(object, format!("{UNREADABLE}: {cause}"))
+        Self::Corrupt {
+            object: object.to_owned(),
+            what: format!("it cannot be read: {cause}"),
+            is_unreadable: true,
+        }
     }
 
-    /// Whether an object may be intact, although the store does not return it.
     pub(crate) fn is_unreadable(&self) -> bool {
-        matches!(self, Self::Corrupt { what, .. } if what.starts_with(UNREADABLE))
+        matches!(self, Self::Corrupt { is_unreadable: true, .. })
     }
 
     /// Splits the result of reading one object. The outer error is a failure of the store; the inner one concerns only

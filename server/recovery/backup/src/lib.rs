@@ -64,7 +64,7 @@ mod verify;
 
 pub use archive::{
     ARCHIVE_INTERVAL, ArchiveGaps, Archived, DivergenceCheck, DocumentChange, DocumentSource, LogStream,
-    Mark, StoreContents, load_marks, log_archiver, read_archived_records, save_marks,
+    Mark, StoreContents, Tally, load_marks, log_archiver, read_archived_records, save_marks,
 };
 pub use copies::{has_named_restore, join_copy, record_named_restore, restore_token};
 pub use creation::{Completed, Creation, EarlierBackup, read_metadata, write_manifest};

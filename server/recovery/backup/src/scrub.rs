@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use tidemill_core::ids::PartitionId;
 
-use crate::archive::{ArchivedDocument, Piece, decode, list_documents};
+use crate::archive::{ArchivedDocument, Piece, decode, find_missing, list_documents};
 use crate::content::check_chunk;
 use crate::inventory::{Inventory, chunks_of, clear_flag, name_hash, set_flag, unless_deleted};
 use crate::manifest::{Chunk, Complete, Order};
@@ -134,6 +134,12 @@ impl Scrubber {
         let lost_document = documents.iter().find(|it| !inventory.has(&it.object));
         let lost_document =
             lost_document.map(|it| format!("the archived document {} has failed verification", it.object));
+        let (mark, indexes) = (
+            stored.archive.mark(PartitionId::CATALOG),
+            complete.needs_log_after(PartitionId::CATALOG)..=u64::MAX,
+        );
+        let lost_document = lost_document
+            .or_else(|| Some(find_missing(documents, mark, indexes, complete.began_ms)?.1.to_string()));
         if has_changed_flags {
             inspection = self.inspect(store, *id, complete)?;
         }

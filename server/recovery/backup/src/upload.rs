@@ -121,16 +121,9 @@ pub fn upload(
     }
     let first = snapshot.as_ref().map_or(1, |snapshot: &StoredSnapshot| snapshot.index + 1);
     let log = send_log(store, source, first..=source.cut.index, progress)?;
-    let unexported = match (source.first_unexported < first)
+    let unexported = (source.first_unexported < first)
         .then(|| send_unexported(store, source, first - 1, progress))
-    {
-        // The sink cannot read such entries either.
-        Some(Err(error)) if error.is_local() => {
-            tracing::error!("{error}; the backup lacks records that a lagging sink has not exported");
-            None
-        }
-        sent => sent.transpose()?,
-    };
+        .transpose()?;
     Ok(PartitionManifest {
         format: FORMAT,
         log_format: LOG_FORMAT,
@@ -203,15 +196,23 @@ fn send_unexported(
     progress: &Progress,
 ) -> Result<UnexportedLog, BackupError> {
     let (mut reader, first_index) = (source.journal.reader(), source.first_unexported);
-    reader.seek_index(first_index).map_err(|error| source.failed(error))?;
-    let first = reader.next().map_err(|error| source.failed(error))?;
+    let lagging = |error: BackupError| match error.is_local() {
+        true => BackupError::local(format!(
+            "cannot back up the records that a lagging sink needs; let it catch up, or give them up with `tidemill sinks skip`: {error}"
+        )),
+        false => error,
+    };
+    let first = reader
+        .seek_index(first_index)
+        .and_then(|()| reader.next())
+        .map_err(|error| lagging(source.failed(error)))?;
     let first = first.ok_or_else(|| source.failed(format!("entry {first_index} is missing")))?.header;
     Ok(UnexportedLog {
         first_index,
         first_position: first.first_position,
         first_term: first.term,
         chain_before: first.chain_before,
-        chunks: send_log(store, source, first_index..=last, progress)?,
+        chunks: send_log(store, source, first_index..=last, progress).map_err(lagging)?,
     })
 }
 

@@ -73,7 +73,13 @@ impl Site {
         let end = self.journal.last_index().get();
         stream.send(&self.store, end, &Progress::default()).unwrap();
         stream.compare_clock(&self.store, self.now_ms).unwrap();
-        let mark = Mark { partition: PartitionId::FIRST, term: 2, index: end, covered_ms: self.now_ms + 500 };
+        let mark = Mark {
+            partition: PartitionId::FIRST,
+            term: 2,
+            index: end,
+            covered_ms: self.now_ms + 500,
+            documents: Default::default(),
+        };
         save_marks(&self.store, self.cluster(), BrokerId(0), &[mark]).unwrap();
     }
 
@@ -165,8 +171,13 @@ fn the_restorable_time_ends_before_a_topic_whose_log_is_not_archived() {
     assert_eq!(restorable_ms(), Some(3399));
     assert_eq!(site.restored("before", RestoreTarget::Latest).unwrap(), 3);
 
-    let idle =
-        |partition| Mark { partition: PartitionId::of(partition), term: 1, index: 0, covered_ms: 5000 };
+    let idle = |partition| Mark {
+        partition: PartitionId::of(partition),
+        term: 1,
+        index: 0,
+        covered_ms: 5000,
+        documents: Default::default(),
+    };
     save_marks(&site.store, CLUSTER, BrokerId(1), &[idle(2)]).unwrap();
     assert_eq!(restorable_ms(), Some(3399), "partition 3 is still missing");
     save_marks(&site.store, CLUSTER, BrokerId(1), &[idle(2), idle(3)]).unwrap();

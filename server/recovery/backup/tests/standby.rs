@@ -210,7 +210,13 @@ fn a_standby_ignores_the_marks_of_a_log_that_has_diverged() {
         &site.store,
         CLUSTER,
         BrokerId(0),
-        &[Mark { partition: PartitionId::FIRST, term: 9, index: 5, covered_ms: 9000 }],
+        &[Mark {
+            partition: PartitionId::FIRST,
+            term: 9,
+            index: 5,
+            covered_ms: 9000,
+            documents: Default::default(),
+        }],
     )
     .unwrap();
     assert!(standby.update(&site).unwrap().problems.concat().contains("has a gap"));
@@ -245,7 +251,13 @@ fn a_standby_is_safe_to_promote_only_after_it_has_seen_the_primary_stop() {
         &site.store,
         CLUSTER,
         BrokerId(0),
-        &[Mark { partition: PartitionId::FIRST, term: 2, index: 6, covered_ms: 6900 }],
+        &[Mark {
+            partition: PartitionId::FIRST,
+            term: 2,
+            index: 6,
+            covered_ms: 6900,
+            documents: Default::default(),
+        }],
     )
     .unwrap();
     standby.update(&site).unwrap();

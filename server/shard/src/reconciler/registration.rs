@@ -74,7 +74,7 @@ impl Reconciler {
         let stored =
             record.settings.clone().unwrap_or(SettingsRecord { inherited, ..SettingsRecord::default() });
         settings.restore(&stored, bootstrap.has_peers, knowledge);
-        if record.candidate.is_none() && self.placement.level() < Level::LATEST {
+        if record.candidate.is_none() && self.placement.level() < Level::V0_6 {
             settings.keep_earlier_retention();
         }
         self.choose_tenant_fallback();

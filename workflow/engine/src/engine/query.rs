@@ -152,6 +152,7 @@ impl Engine {
             Query::GetSession(it) => single(it, self.query_session(it.id)),
             Query::GetDigest(it) => single(it, Digest { digest: format!("{:016x}", self.digest()) }),
             Query::CountContents(it) => single(it, self.query_contents()),
+            Query::CloseForDeletion(it) => single(it, self.query_contents()),
             Query::GetClock(it) => single(it, self.query_clock()),
             Query::IsWorkDue(it) => single(it, self.has_work_due_at(it.time_ms)),
             Query::GetIdlePosition(it) => {

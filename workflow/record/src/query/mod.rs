@@ -30,6 +30,11 @@ pub trait Request {
     fn encode(&self, from: i64) -> Vec<u8>;
 }
 
+impl CloseForDeletion {
+    /// How long the partition stays closed if its topic is not deleted after all.
+    pub const SECONDS: u64 = 60;
+}
+
 /// Declares the queries. An `i64` is the key of the frame, and all other arguments are its texts, in their order.
 macro_rules! queries {
     ($($(#[$doc:meta])* $name:literal: $query:ident $(<$life:lifetime>)? { $($field:ident: $type:ty),* } -> $response:ty;)*) => {
@@ -143,6 +148,8 @@ queries! {
     "digest": GetDigest {} -> Digest;
     /// The numbers of running instances and buffered messages, which deleting the partition would destroy.
     "contents": CountContents {} -> Contents;
+    /// The same, after the leader has stopped writing records for [`CloseForDeletion::SECONDS`].
+    "close": CloseForDeletion {} -> Contents;
     /// How the engine's clock differs from the machine's.
     "clock": GetClock {} -> Clock;
     /// Whether anything that was due at an engine time, or a command that follows from it, is unprocessed.

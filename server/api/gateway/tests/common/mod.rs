@@ -185,7 +185,7 @@ fn http_parts(registry: Registry) -> HttpParts {
         history: Some(Arc::new(EchoSearch)),
         audit: Some(Arc::new(EchoSearch)),
         documents: Err(DocumentError::NoStore("There is no document store".to_owned())),
-        check_exported: Arc::new(|_, _| Ok(())),
+        check_exported: Arc::new(|_, _| Ok(false)),
     };
     HttpParts { backends, routes }
 }

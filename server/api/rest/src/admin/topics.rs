@@ -18,10 +18,10 @@ use tidemill_dispatch::{
 
 use crate::blocking::Work;
 use crate::extract::Caller;
-use crate::state::AppState;
+use crate::state::{AppState, RestState};
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
 use tidemill_record::query::response::Contents;
-use tidemill_record::query::{CountContents, GetDigest};
+use tidemill_record::query::{CloseForDeletion, CountContents, GetDigest, Request};
 
 /// How long a creation waits for the new partitions to serve requests.
 const READY_TIMEOUT_MS: u64 = 15_000;
@@ -134,30 +134,23 @@ async fn delete(
     let name = params.text("name").ok_or_else(|| HttpResponse::error(400, "'name' is missing"))?;
     let (is_dry_run, is_forced, topic) =
         (params.flag("dry_run")?, params.flag("force")?, topics::committed(&principal, name)?);
-    let refuse = |reason: &str| {
-        Err(HttpResponse::error(409, format_args!("cannot delete the topic '{name}': {reason}")))
-    };
     if name == DEFAULT_TOPIC {
-        return refuse("it stores the list of topics and brokers");
+        return Err(refusal(name, "it stores the list of topics and brokers"));
     }
-    let contents = count_contents(&principal, &topic).await;
-    match &contents {
-        _ if is_forced || is_dry_run => {}
-        Ok((0, 0)) => {}
-        Ok((instances, messages)) => {
-            return refuse(&format!(
-                "it has {instances} running instance(s) and {messages} buffered message(s); use --force to delete them too"
-            ));
-        }
-        Err(error) => {
-            return refuse(&format!("its contents are unknown ({error}); use --force to delete it anyway"));
-        }
-    }
-    let (running_instances, buffered_messages) = contents.ok().unzip();
+    let mut contents = count_contents(&principal, &topic, &CountContents {}).await;
     if !is_dry_run {
-        let (check, deleted) = (state.backends.check_exported.clone(), topic.clone());
-        if let Err(reason) = state.helpers.run(Work::Admin, move || check(&deleted, is_forced)).await? {
-            return refuse(&reason);
+        // The first check disturbs no client. Only the second one is conclusive, because no record can follow it.
+        let has_sinks = check_deletion(&state, &topic, &contents, is_forced).await?;
+        if has_sinks || !is_forced {
+            let closing = std::time::Instant::now();
+            contents = count_contents(&principal, &topic, &CloseForDeletion {}).await;
+            if let Err(error) = &contents {
+                return Err(refusal(name, format_args!("a partition cannot be closed ({error}); try again")));
+            }
+            check_deletion(&state, &topic, &contents, is_forced).await?;
+            if closing.elapsed().as_secs() > CloseForDeletion::SECONDS / 2 {
+                return Err(refusal(name, "its partitions have responded too slowly; try again"));
+            }
         }
         call(DeleteTopic(topic.clone()), &RequestContext { principal, options: CallOptions::default() })
             .await?;
@@ -168,6 +161,7 @@ async fn delete(
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
+    let (running_instances, buffered_messages) = contents.ok().unzip();
     Ok(Json(TopicDeletion {
         topic: describe(&topic),
         running_instances,
@@ -176,11 +170,44 @@ async fn delete(
     }))
 }
 
+fn refusal(name: &str, reason: impl std::fmt::Display) -> HttpResponse {
+    HttpResponse::error(409, format_args!("cannot delete the topic '{name}': {reason}"))
+}
+
+/// Fails if the deletion would lose anything that the caller has not given up. Returns whether a sink needs the topic's records.
+async fn check_deletion(
+    state: &RestState,
+    topic: &Topic,
+    contents: &Result<(u64, u64), ApiError>,
+    is_forced: bool,
+) -> HttpResult<bool> {
+    let reason = match contents {
+        Ok((instances, messages)) if instances + messages > 0 && !is_forced => format!(
+            "it has {instances} running instance(s) and {messages} buffered message(s); use --force to delete them too"
+        ),
+        Err(error) if !is_forced => {
+            format!("its contents are unknown ({error}); use --force to delete it anyway")
+        }
+        _ => {
+            let (check, topic) = (state.backends.check_exported.clone(), topic.clone());
+            match state.helpers.run(Work::Admin, move || check(&topic, is_forced)).await? {
+                Ok(has_sinks) => return Ok(has_sinks),
+                Err(reason) => reason,
+            }
+        }
+    };
+    Err(refusal(&topic.name, reason))
+}
+
 /// The numbers of running instances and of buffered messages.
-async fn count_contents(principal: &Principal, topic: &Topic) -> Result<(u64, u64), ApiError> {
+async fn count_contents(
+    principal: &Principal,
+    topic: &Topic,
+    request: &impl Request<Response = Contents>,
+) -> Result<(u64, u64), ApiError> {
     let mut total = (0, 0);
     for partition in topic.partitions() {
-        let contents = query(principal, partition, &CountContents {}).await?.parse()?;
+        let contents = query(principal, partition, request).await?.parse()?;
         let Contents { instances, messages } = contents.ok_or_else(|| unreadable("it is empty"))?;
         total = (total.0 + instances, total.1 + messages);
     }

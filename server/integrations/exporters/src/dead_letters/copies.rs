@@ -150,7 +150,7 @@ impl DeadLetterStore {
 
 /// The other brokers that need a copy. Release 0.5 stores none.
 fn holders(broker: &Broker, partition: PartitionId) -> Vec<BrokerId> {
-    let is_needed = broker.view.level().get() >= Level::LATEST && broker.topic(partition).is_some();
+    let is_needed = broker.view.level().get() >= Level::V0_6 && broker.topic(partition).is_some();
     let members = if is_needed { broker.view.map().members(partition) } else { Vec::new() };
     members.into_iter().filter(|it| *it != broker.view.broker_id()).collect()
 }
@@ -277,7 +277,7 @@ impl Copies {
     pub fn step(&self, broker: &Broker) -> Result<(), Failure> {
         let view = &broker.view;
         let members = view.catalog().placement().brokers().to_vec();
-        if view.level().get() < Level::LATEST || !view.catalog().is_confirmed() || view.map().is_isolated() {
+        if view.level().get() < Level::V0_6 || !view.catalog().is_confirmed() || view.map().is_isolated() {
             return Ok(());
         }
         let (mut sending, all) = (locked(&self.sending), broker.dead_letters.digests()?);

@@ -14,24 +14,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Exporters {
     /// Waits briefly until the sinks have all records of a topic. `is_forced` gives up its dead letters, and the records of
-    /// sinks that may skip.
+    /// sinks that may skip. Returns whether any sink needs the records.
     ///
     /// # Errors
     /// The description of what would be lost.
-    pub fn check_exported(&self, topic: &Topic, is_forced: bool) -> Result<(), ExporterError> {
+    pub fn check_exported(&self, topic: &Topic, is_forced: bool) -> Result<bool, ExporterError> {
         let end_ns = self.broker.clock.monotonic_ns() + WAIT_NS;
         loop {
-            match self.unexported(topic, is_forced) {
-                None => return Ok(()),
-                Some(loss) if self.broker.clock.monotonic_ns() >= end_ns => {
+            match self.compare_sinks(topic, is_forced) {
+                Ok(has_sinks) => return Ok(has_sinks),
+                Err(loss) if self.broker.clock.monotonic_ns() >= end_ns => {
                     return Err(ExporterError::Refused(loss));
                 }
-                Some(_) => std::thread::sleep(POLL_INTERVAL),
+                Err(_) => std::thread::sleep(POLL_INTERVAL),
             }
         }
     }
 
-    fn unexported(&self, topic: &Topic, is_forced: bool) -> Option<String> {
+    fn compare_sinks(&self, topic: &Topic, is_forced: bool) -> Result<bool, String> {
+        let mut has_sinks = false;
         let SinkListing { sinks, dead_letters, .. } = self.list();
         let mut running = self.lock();
         self.reconcile(&mut running);
@@ -42,6 +43,7 @@ impl Exporters {
             if definition.is_some_and(|it| !it.filter.covers(topic)) || (may_skip && is_forced) {
                 continue;
             }
+            has_sinks = true;
             for partition in topic.partitions() {
                 let report = sinks
                     .iter()
@@ -54,14 +56,17 @@ impl Exporters {
                 };
                 let skip =
                     if may_skip { String::new() } else { format!("`tidemill sinks skip {name}` and ") };
-                return Some(format!(
+                return Err(format!(
                     "sink '{name}' {lag} of partition {partition}; stop the topic's clients and let the sink catch up, or \
                      give up these records with {skip}--force"
                 ));
             }
         }
-        let name = &dead_letters.iter().find(|it| !is_forced && topic.contains(it.partition))?.sink;
-        Some(format!(
+        let Some(letters) = dead_letters.iter().find(|it| !is_forced && topic.contains(it.partition)) else {
+            return Ok(has_sinks);
+        };
+        let name = &letters.sink;
+        Err(format!(
             "sink '{name}' has dead letters of it; run `tidemill sinks replay {name}`, or give them up with --force"
         ))
     }

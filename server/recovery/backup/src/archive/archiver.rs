@@ -436,7 +436,13 @@ impl JournalSink for Upload {
                 if let Some((index, (covered_ms, _))) =
                     self.stream.as_ref().map(LogStream::sent_index).zip(reached)
                 {
-                    it.mark = Some(Mark { partition: self.partition, term: self.term, index, covered_ms });
+                    it.mark = Some(Mark {
+                        partition: self.partition,
+                        term: self.term,
+                        index,
+                        covered_ms,
+                        documents: self.documents.tally,
+                    });
                     it.covered_ms = Some(covered_ms);
                 }
             }

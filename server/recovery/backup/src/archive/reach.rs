@@ -10,7 +10,7 @@ use tidemill_objects::Listed;
 
 use super::piece::log_directory;
 use super::topic_change::{Coverage, TopicChange, latest_covered_ms};
-use super::{ClockError, Piece, Until};
+use super::{ClockError, Piece, Tally, Until};
 use crate::content::STORED_HEADER_BYTES;
 use crate::inventory::Inventory;
 use crate::limits::{CLOCK_ERROR_MS_MIN, LOG_PIECE_BYTES_MAX, MARK_DELAY_MS_MAX};
@@ -29,6 +29,9 @@ pub struct Mark {
     pub index: u64,
     /// The log up to `index` has every command that was acknowledged before this time, epoch ms.
     pub covered_ms: i64,
+    /// The last changes of documents that are archived. Only partition 1 has any.
+    #[serde(default)]
+    pub documents: Tally,
 }
 
 /// Writes the progress marks of a broker.
@@ -354,6 +357,7 @@ mod tests {
         let mut all = BTreeMap::<PartitionId, Vec<Piece>>::new();
         pieces.iter().for_each(|piece| all.entry(piece.partition()).or_default().push(*piece));
         let marks = marks.iter().map(|&(partition, term, index, covered_ms)| Mark {
+            documents: Tally::default(),
             partition: PartitionId::of(partition),
             term,
             index,

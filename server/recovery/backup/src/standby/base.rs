@@ -10,7 +10,7 @@ use super::RecoveryPoint;
 use crate::archive::{Coverage, TopicChange, latest_covered_ms};
 use crate::content::of_hex;
 use crate::manifest::LEGACY_CUT_MS;
-use crate::{BackupId, BackupMetadata, Mark};
+use crate::{BackupId, BackupMetadata, Mark, Tally};
 
 /// A log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +95,7 @@ impl Base {
     /// The ends of the logs, in the form that a restore reads.
     pub(super) fn marks(&self) -> Vec<Mark> {
         let mark = |(partition, end): (&PartitionId, &LogEnd)| Mark {
+            documents: Tally::default(),
             partition: *partition,
             term: end.entry.term,
             index: end.entry.index,

@@ -12,7 +12,7 @@ use super::download::Download;
 use super::log::{LogCopy, Stop};
 use super::mirror::{State, local};
 use super::{Mirror, PRIMARY_SILENCE_MS};
-use crate::archive::{Archive, ClockError, list_documents, unneeded_log};
+use crate::archive::{Archive, ClockError, find_missing, list_documents, unneeded_log};
 use crate::collect::unused_chunks;
 use crate::completed::{complete_objects, read_listed};
 use crate::deletion::remove;
@@ -248,9 +248,12 @@ impl Updater {
         let start = start.or_else(|| round.state.bases.iter().filter_map(cut_index).min()).unwrap_or(0);
         let (_, present) = local(list_documents(self.mirror.store(), cluster, start))?;
         let mut problem = self.documents.as_ref().and_then(|(_, problem)| problem.clone());
-        for document in
-            list_documents(round.source, cluster, start)?.0.iter().filter(|it| !present.has(&it.object))
-        {
+        let (listed, _) = list_documents(round.source, cluster, start)?;
+        let since_ms = round.state.bases.last().map_or(0, |base| base.began_ms);
+        if let Some((index, error)) = find_missing(&listed, Some(mark), start..=u64::MAX, since_ms) {
+            problem = Some((index, error.to_string()));
+        }
+        for document in listed.iter().filter(|it| !present.has(&it.object)) {
             match BackupError::of_object(round.source.get(&document.object))? {
                 Ok(Some(record)) => {
                     self.mirror.count_download(record.len());
