@@ -103,7 +103,7 @@ def missing_document():
             references.append(Documents(broker).upload(contents[2]))
             wait_until_archived(broker)
             broker.stop()
-            next(it for it in folder.glob("backups/documents/*/*") if contents[lost] in it.read_bytes()).unlink()
+            sorted(folder.glob("backups/documents/*/*"))[lost].unlink()
             restore = ["backup", "restore", "--to", "latest", "--backup-store", f"file://{folder}/backups", "--data-dir", folder / "new"]
             contains(tidemill(*restore, check=False).stderr, "an archived document is missing")
             broker.start()
@@ -371,10 +371,10 @@ def corrupt_unexported():
             broker.create("straight", {"text": "the unexported order"})
             while not list(broker.data_dir.rglob("*.snapshot")):
                 broker.create("straight", {"text": "x" * 30_000})
-            broker.stop()
             (segment,) = (it for it in broker.data_dir.glob("partitions/1/journal/*") if b"unexported order" in it.read_bytes())
-            segment.write_bytes(segment.read_bytes().replace(b"unexported order", b"corrupted record"))
-            broker.start()
+            with segment.open("r+b") as file:
+                file.seek(segment.read_bytes().index(b"unexported order"))
+                file.write(b"corrupt")
             broker.fails("sinks skip", "backup", "create", 1)
             broker.run("sinks", "skip", "hook")
             broker.run("backup", "create", 2)

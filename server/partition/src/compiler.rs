@@ -1,13 +1,12 @@
 //! Compiles large deployments and models on a helper thread, so that the shard keeps serving other requests.
 //!
-//! The work that needs the result waits together with the work that waits for spilled rows (`cold_work.rs`).
+//! The work that needs the result waits together with the work that waits for spilled rows (`blocked_work.rs`).
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 
 use tidemill_core::io::Io;
-use tidemill_engine::{CompiledModel, ParsedDeployment};
+use tidemill_engine::{CompiledModel, Gate, ParsedDeployment};
 
 use crate::Partition;
 use crate::snapshot::Task;
@@ -22,7 +21,7 @@ const DELIVERED_COUNT_MAX: usize = 1024;
 pub(crate) enum Source {
     /// The deployed model with this key.
     Model(i64),
-    /// The deployment that waits with this number.
+    /// The held deployment with this ID.
     Deployment(u64),
 }
 
@@ -79,10 +78,10 @@ impl Partition {
                 let model = engine.model_source(key);
                 Box::new(|| model?.compile().map(Output::Model))
             }
-            Source::Deployment(number) => {
-                let waiting = self.spill.waiting.command_mut(number);
-                let parse = waiting.map(|waiting| engine.deployment_parser(&waiting.command()));
-                Box::new(move || Some(Output::Deployment(number, parse?()?)))
+            Source::Deployment(id) => {
+                let held = engine.held_at(Gate::Parser).find(|held| held.id == id);
+                let parse = held.map(|held| engine.deployment_parser(&held.command()));
+                Box::new(move || Some(Output::Deployment(id, parse?()?)))
             }
         };
         // Without a result, the work eventually compiles on the shard, where the engine reports the failure.
@@ -112,11 +111,7 @@ impl Partition {
         let waiting = &mut self.spill.waiting;
         match output {
             Some(Output::Model(model)) => self.state.engine.insert_model(model),
-            Some(Output::Deployment(number, parsed)) => {
-                if let Some(command) = waiting.command_mut(number) {
-                    command.parsed = Some(Arc::new(parsed));
-                }
-            }
+            Some(Output::Deployment(id, parsed)) => self.state.engine.supply_parsed(id, parsed),
             None => {}
         }
         self.compiler.queue.retain(|&(number, needed)| {

@@ -5,14 +5,12 @@
 //! feedback queue; preempted follow-up commands wait as throttled leftovers. Only the order of entries changes, so
 //! replicas know nothing of this.
 
-use tidemill_core::invariant::Violation;
 use tidemill_core::time::Now;
-use tidemill_engine::Command;
 use tidemill_engine::limits::{NS_PER_STEP, RECORD_BYTES_PER_STEP, STEPS_IN_BATCH_SOFT};
+use tidemill_engine::{Blocked, Command, Gate};
 use tidemill_record::ValueType;
 
-use crate::command_queue::{CommandQueue, Queued, has_room, validate_queues};
-use crate::{Partition, Refusal};
+use crate::Partition;
 
 /// The cost above which a batch is expensive, in evaluation steps: about 1 ms.
 const CHEAP_STEPS_MAX: u64 = 30_000;
@@ -24,13 +22,6 @@ const FIRST_LEVEL_SHARE: usize = 8;
 const PAUSE_NS_MAX: u64 = 1_000_000_000;
 /// The time by which a pause is extended while eviction is behind, ns.
 const EVICTION_WAIT_NS: u64 = 2_000_000;
-/// The length of the queue. Further commands are refused.
-const DEFERRED_COUNT_MAX: usize = 1_024;
-/// A command that has waited this long is refused, ns.
-const DEFERRED_NS_MAX: u64 = 10_000_000_000;
-
-pub(crate) const OVERLOADED: Refusal =
-    Refusal { message: "too many expensive commands are waiting; slow down and try again", transient: true };
 
 /// A pause of expensive work that one partition has started. The other partitions of its shard have to join it.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +30,7 @@ pub struct Pause {
     until_ns: u64,
 }
 
-/// The pause of expensive work, and the commands that wait for its end.
+/// The pause of expensive work.
 #[derive(Default)]
 pub(crate) struct Fairness {
     /// The cost of the expensive entries since the last pause, steps.
@@ -54,7 +45,6 @@ pub(crate) struct Fairness {
     started: Option<Pause>,
     /// Whether throttled leftovers go before deferred commands. It changes with each pause.
     pub(crate) prefers_leftovers: bool,
-    levels: [CommandQueue; LEVELS.len()],
     /// The number of commands taken from the first level since the last one from the second.
     first_level_count: usize,
 }
@@ -107,25 +97,6 @@ impl Fairness {
     pub(crate) fn next_deadline_ns(&self) -> Option<u64> {
         self.unmeasured_since_ns.map(|since_ns| since_ns + 1).or(self.paused_until_ns)
     }
-
-    /// Whether a deferred command may be processed.
-    pub(crate) fn has_ready(&self) -> bool {
-        !self.is_paused() && self.levels.iter().any(|level| !level.is_empty())
-    }
-
-    /// Checks that the queue is within its bounds, and empty unless this replica is the leader.
-    pub(crate) fn validate(&self, is_leader: bool) -> Result<(), Violation> {
-        validate_queues(&self.levels, if is_leader { DEFERRED_COUNT_MAX } else { 0 })
-    }
-
-    /// Takes the next command and its level. The first level has priority, but does not starve the second.
-    fn pop(&mut self) -> Option<(usize, Queued)> {
-        let prefers_second_level = self.first_level_count >= FIRST_LEVEL_SHARE && !self.levels[1].is_empty();
-        let level = usize::from(prefers_second_level || self.levels[0].is_empty());
-        let deferred = self.levels[level].pop()?;
-        self.first_level_count = if level == 0 { self.first_level_count + 1 } else { 0 };
-        Some((level, deferred))
-    }
 }
 
 impl Partition {
@@ -148,37 +119,27 @@ impl Partition {
         })
     }
 
-    /// Queues a preempted command, or refuses it if the queue is full.
-    pub(crate) fn defer(&mut self, command: &Command<'_>, now: Now, sent_ns: i64) {
-        if !has_room(&self.fairness.levels, command, DEFERRED_COUNT_MAX) {
-            return self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
-        }
-        self.fairness.levels[0].push(Queued::new(command, now, sent_ns, DEFERRED_NS_MAX));
-    }
-
-    /// Processes deferred commands until the next pause.
+    /// Processes preempted commands until the next pause. The first level has priority, but does not starve the second.
     pub(crate) fn run_deferred(&mut self, now: Now, scratch: &mut [u8]) {
-        while self.fairness.has_ready()
-            && self.can_dequeue()
-            && let Some((level, deferred)) = self.fairness.pop()
-        {
-            let (command, sent_ns) = (deferred.command.command(), deferred.command.sent_ns);
-            if !self.readmit(&deferred, OVERLOADED, now) {
-                continue;
-            }
-            if let Err(missing) = self.process_within(LEVELS[level], &command, now, sent_ns, scratch) {
-                self.postpone(&command, now, sent_ns, Some(missing));
-            } else if self.state.engine.take_preempted() {
-                // The attempt counts in full, even if its size has ended it before its steps.
-                self.fairness.charge(STEPS_IN_BATCH_SOFT, 0, now.monotonic_ns);
-                self.fairness.levels[level + 1].push(deferred);
+        while !self.fairness.is_paused() {
+            let order = if self.fairness.first_level_count >= FIRST_LEVEL_SHARE { [1, 0] } else { [0, 1] };
+            let Some(level) = order.into_iter().find(|level| self.can_dequeue(Gate::Pause(*level))) else {
+                return;
+            };
+            self.fairness.first_level_count =
+                if level == 0 { self.fairness.first_level_count + 1 } else { 0 };
+            let Some(held) = self.readmit(Gate::Pause(level), now) else { continue };
+            let command = held.command();
+            match self.attempt(&command, &held.arrival, LEVELS[level], now, scratch) {
+                Some(Blocked::Preempted) => {
+                    // The attempt counts in full, even if its size has ended it before its steps.
+                    self.fairness.charge(STEPS_IN_BATCH_SOFT, 0, now.monotonic_ns);
+                    self.hold(Gate::Pause(level + 1), &command, &held.arrival);
+                }
+                Some(blocked) => self.postpone(&command, &held.arrival, blocked),
+                None => {}
             }
         }
-    }
-
-    /// Refuses all deferred commands, because this replica stops processing. Clients can send them again.
-    pub(crate) fn refuse_deferred(&mut self) {
-        std::mem::take(&mut self.fairness.levels).into_iter().for_each(|level| self.refuse_queue(level));
     }
 }
 

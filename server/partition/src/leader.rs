@@ -3,7 +3,7 @@
 use tidemill_core::ids::{BrokerId, Index, Position};
 use tidemill_core::time::Now;
 use tidemill_engine::positions::RECOVERY_DELAY_NS;
-use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
+use tidemill_engine::{Arrival, Blocked, Command, Effects, Engine, Gate, Pending, Processed};
 use tidemill_journal::LogPosition;
 use tidemill_journal::count_with_jump;
 use tidemill_raft::{Change, ConfigurationChange, EntryKind, EntryMeta, ProposeError, Transition};
@@ -11,7 +11,7 @@ use tidemill_record::frame::encoded;
 use tidemill_record::value::{ClusterValue, JobValue};
 use tidemill_record::{ClusterIntent, JobIntent, SliceOut, ValueType};
 
-use crate::cold_work::Missing;
+use crate::blocked_work::needs_loading;
 use crate::consensus::steps_text;
 use crate::membership::{MemberStep, ReplicaState, changed};
 use crate::state_machine::is_out_of_space;
@@ -45,58 +45,44 @@ impl Partition {
         if now.monotonic_ns < self.closed_until_ns {
             self.state.refuse_overloaded(command.request_id, CLOSED, self.log.committed());
         } else if !self.pace(command, now) {
-            self.process_admitted(command, now, sent_ns, scratch);
+            self.process_admitted(command, &Arrival::at(now.wall.ms(), sent_ns), now, scratch);
         }
     }
 
-    /// Processes a command, or queues it until its rows are in memory.
+    /// Processes a command that pacing has let pass, or makes it wait. It does not overtake one for the same entity.
     pub(crate) fn process_admitted(
         &mut self,
         command: &Command<'_>,
+        arrival: &Arrival,
         now: Now,
-        sent_ns: i64,
         scratch: &mut [u8],
     ) {
-        if self.has_earlier_work_for(command) {
-            return self.postpone(command, now, sent_ns, None);
-        }
-        if let Err(missing) = self.process_now(command, now, sent_ns, scratch) {
-            self.postpone(command, now, sent_ns, Some(missing));
+        if !self.spill.waiting.is_empty()
+            && let Some(gate) =
+                command.subject().map(Gate::Entity).filter(|gate| self.state.engine.holds_at(*gate))
+        {
+            self.hold(gate, command, arrival);
+        } else if let Some(blocked) =
+            self.attempt(command, arrival, self.steps_max_for(command), now, scratch)
+        {
+            self.postpone(command, arrival, blocked);
         }
     }
 
-    /// Processes a command, or defers it if it is expensive.
-    pub(crate) fn process_now(
+    /// Processes a command with a limit of its cost, unless it is blocked.
+    pub(crate) fn attempt(
         &mut self,
         command: &Command<'_>,
-        now: Now,
-        sent_ns: i64,
-        scratch: &mut [u8],
-    ) -> Result<(), Missing> {
-        if self.state.engine.needs_parsing(command) {
-            return Err(Missing::Parsing);
-        }
-        self.process_within(self.steps_max_for(command), command, now, sent_ns, scratch)?;
-        if self.state.engine.take_preempted() {
-            self.defer(command, now, sent_ns);
-        }
-        Ok(())
-    }
-
-    /// Processes a command with a cost limit. The caller has to check whether it was preempted.
-    pub(crate) fn process_within(
-        &mut self,
+        arrival: &Arrival,
         steps_max: Option<u64>,
-        command: &Command<'_>,
         now: Now,
-        sent_ns: i64,
         scratch: &mut [u8],
-    ) -> Result<(), Missing> {
+    ) -> Option<Blocked> {
         self.state.engine.set_preemption(steps_max);
-        let written = self.append(now, sent_ns, scratch, |engine, index, now_ms, out, effects| {
-            engine.process(index, command, now_ms, out, effects)
+        let appended = self.append(now, arrival.sent_ns, scratch, |engine, index, now_ms, out, effects| {
+            engine.process_arrived(index, (command, arrival), now_ms, out, effects)
         });
-        if written == 0 { self.take_missing().map_or(Ok(()), Err) } else { Ok(()) }
+        appended.err()
     }
 
     /// Appends an entry for internal work. Returns `None` if all such work has to wait for rows or a model.
@@ -109,14 +95,13 @@ impl Partition {
         self.state.engine.set_preemption(self.fairness.steps_max());
         self.state.engine.set_congested(self.is_congested());
         let round_count = self.spill.waiting.own_round_count();
-        let written = self.after_rounds(round_count, |partition| partition.append(now, -1, scratch, process));
-        if written == 0
-            && let Some(missing) = self.take_missing()
-        {
-            self.postpone_internal(missing);
-            return None;
+        match self.after_rounds(round_count, |partition| partition.append(now, -1, scratch, process)) {
+            Err(blocked) if needs_loading(&blocked) => {
+                self.postpone_internal(blocked);
+                None
+            }
+            written => Some(written.unwrap_or(0)),
         }
-        Some(written)
     }
 
     /// Runs internal work. A leader processes leftover commands and due timers, and pushes jobs to streams with credit.
@@ -125,6 +110,7 @@ impl Partition {
         self.finish_compilation();
         let is_behind = self.catch_up() || self.consensus.waits_for_disk() && !self.log.is_reading();
         self.fairness.advance(self.spill.is_eviction_behind(), now.monotonic_ns);
+        self.refuse_timed_out(now);
         if !self.can_append() {
             return is_behind;
         }
@@ -141,7 +127,7 @@ impl Partition {
             self.append_recovery(now, scratch);
             return true;
         }
-        self.run_waiting(now, scratch);
+        self.run_loaded(now, scratch);
         if now.monotonic_ns < self.closed_until_ns {
             return is_behind;
         }
@@ -255,13 +241,17 @@ impl Partition {
         sent_ns: i64,
         scratch: &mut [u8],
         process: impl FnOnce(&mut Engine, u64, i64, &mut SliceOut<'_>, &mut Effects) -> Processed,
-    ) -> u32 {
+    ) -> Result<u32, Blocked> {
         let index = self.log.last_index() + 1;
         let mut out = SliceOut::new(scratch);
         self.state.engine.defer_pushes(now.monotonic_ns < self.pacing.sink_throttle.jobs_open_ns());
         let processed = self.state.process(index, now.wall.ms(), &mut out, process);
         self.fairness.charge(self.state.engine.entry_steps(), out.bytes().len(), now.monotonic_ns);
-        let Some(processed) = processed else { return 0 };
+        let processed = match processed {
+            Processed::Entry(entry) => entry,
+            Processed::Blocked(blocked) => return Err(blocked),
+            Processed::Unchanged | Processed::Refused(_) => return Ok(0),
+        };
         let (term, record_count) = (self.consensus.term(), processed.record_count);
         let first = Position::new(processed.first_position).expect("positions start at 1");
         if let Some(records) = &mut self.records {
@@ -278,7 +268,7 @@ impl Partition {
         self.cache_last(meta.index);
         self.note_applied(index);
         self.state.hold_effects(index, sent_ns, now.monotonic_ns);
-        record_count
+        Ok(record_count)
     }
 
     /// Appends an entry without records, such as a configuration change. Returns `None` if the buffers are full.

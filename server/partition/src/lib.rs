@@ -21,14 +21,14 @@
 //! | `consensus` | The Raft state machine, its clock and messages, and the list of lagging replicas |
 //! | `hard_state` | The file that stores the term, the vote and this replica's membership status |
 //! | `membership` | The progress of joining the group, and the current and desired members |
-//! | `state` | The engine, the applied index, and the effects that are waiting for a commit |
+//! | `state` | The engine with its waiting commands, the applied index, and the effects that are waiting for a commit |
 //! | `snapshots` | The snapshots that are stored, being taken, being sent or being received |
 //! | `spill` | The rows that are not in memory, and the work that is waiting for them |
-//! | `fairness` | The pause after expensive entries, and the commands that are waiting for it to end |
-//! | `pacing` | The limit on new instances under overload, and the creations that are waiting for it |
+//! | `fairness` | The pause after expensive entries |
+//! | `pacing` | The limit on new instances under overload |
 //! | `consistency` | The table checksums that replicas compare |
 //!
-//! The components interact in `partition.rs`, `pump.rs`, `leader.rs` and `cold_work.rs`. This code runs on the shard's
+//! The components interact in `partition.rs`, `pump.rs`, `leader.rs` and `blocked_work.rs`. This code runs on the shard's
 //! thread and performs I/O only by submitting operations to the shard's `Io`.
 //!
 //! # Invariants
@@ -45,8 +45,7 @@
 //!
 //! [`Partition::validate`] checks the invariants that relate the components' states.
 
-mod cold_work;
-mod command_queue;
+mod blocked_work;
 mod compiler;
 mod consensus;
 mod consistency_check;

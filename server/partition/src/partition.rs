@@ -11,7 +11,7 @@ use tidemill_core::ids::{Index, PartitionId};
 use tidemill_core::io::{Completion, Io};
 use tidemill_core::limits;
 use tidemill_core::shard::Context;
-use tidemill_core::time::{Clock, Now};
+use tidemill_core::time::{Clock, Now, Timestamp};
 use tidemill_engine::table::{MemoryUse, Registry};
 use tidemill_engine::{Command, Engine};
 use tidemill_journal::{FlushPolicy, Journal, JournalFatal};
@@ -771,7 +771,8 @@ impl Partition {
         let deferred = self.consensus.next_deferred_ns(self.state.oldest_uncommitted_ns());
         let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());
         let recovery = Some(self.recovery_due_ns).filter(|due_ns| *due_ns > context.now.monotonic_ns);
-        let paced = self.pacing.next_deadline_ns(context.now.monotonic_ns);
+        let paced = self.pacing.next_deadline_ns(self.engine(), context.now.monotonic_ns);
+        let timeout = self.engine().next_timeout_ms().map(|ms| context.clock.monotonic_ns_at(Timestamp(ms)));
         [
             due,
             throttled,
@@ -784,6 +785,7 @@ impl Partition {
             recovery,
             reopening,
             paced,
+            timeout,
             self.next_hints_ns(),
         ]
         .into_iter()

@@ -4,12 +4,11 @@
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::Index;
 use tidemill_engine::limits::STEPS_IN_BATCH_SOFT;
-use tidemill_engine::{ApplyError, Reading};
+use tidemill_engine::{ApplyError, Blocked, MissingModel, Reading};
 use tidemill_journal::ENTRY_HEADER_BYTES;
 use tidemill_raft::{Alarm, ConfigurationChange, EntryKind, LogOperation, PendingEntry};
 
 use crate::Partition;
-use crate::cold_work::Missing;
 use crate::consensus::alarm_text;
 use crate::log::entry_id;
 use crate::membership::{ReplicaState, take_configuration};
@@ -198,11 +197,11 @@ impl Partition {
             Ok(()) => self.spill.waiting.note_own_progress(),
             Err(ApplyError::Missing(rows)) => {
                 let rows = self.rows_ahead(index, rows);
-                self.postpone_internal(Missing::Rows(rows));
+                self.postpone_internal(Blocked::Rows(rows));
                 return Ok(None);
             }
             Err(ApplyError::MissingModel(key)) => {
-                self.postpone_internal(Missing::Model(key));
+                self.postpone_internal(Blocked::Model(MissingModel { key, failure: None }));
                 return Ok(None);
             }
             Err(error) => return Err((ExitCode::Replay, error.to_string())),

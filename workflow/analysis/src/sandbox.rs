@@ -218,14 +218,14 @@ impl Sandbox {
         self.effects.clear();
         let processed =
             process(&mut self.engine, self.entry_index + 1, self.now_ms, &mut out, &mut self.effects);
-        self.entry_index += u64::from(processed.record_count > 0);
+        self.entry_index += u64::from(processed.record_count() > 0);
         self.written_bytes += out.bytes().len();
         let written = records(out.bytes()).map(|record| record.expect("the engine has encoded it"));
         written
             .filter(|record| record.header.record_type == RecordType::Event)
             .for_each(|record| observer(&record));
         ENTRY.set(buffer);
-        processed.record_count as usize
+        processed.record_count() as usize
     }
 }
 

@@ -1,9 +1,13 @@
 //! Commands, and the result of processing one.
 
+use tidemill_record::frame::RefusalFrame;
 use tidemill_record::value::{
     MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value, VariableDocumentValue,
 };
 use tidemill_record::{Intent, RecordView, ValueType};
+
+use crate::definition::MissingModel;
+use crate::table::WantedRows;
 
 /// A command for the engine.
 #[derive(Clone, Copy, Debug)]
@@ -56,10 +60,45 @@ impl<'a> Command<'a> {
     }
 }
 
+/// The result of processing a command or internal work.
+#[derive(Debug)]
+pub enum Processed {
+    /// The records have to be appended to the log.
+    Entry(Entry),
+    /// The work is done, and has changed nothing, like a dry run. It may have effects.
+    Unchanged,
+    /// The command has had no effect. The caller passes this to its client, if it has one.
+    Refused(RefusalFrame<'static>),
+    /// The work has had no effect, and can succeed later.
+    Blocked(Blocked),
+}
+
+/// What work has to wait for.
+#[derive(Debug)]
+pub enum Blocked {
+    /// Earlier steps. The engine holds the command, and [`crate::Engine::next_pending`] returns it in its turn.
+    Steps,
+    /// These spilled rows.
+    Rows(Vec<WantedRows>),
+    /// The compilation of a large model.
+    Model(MissingModel),
+    /// The result of [`crate::Engine::deployment_parser`].
+    Parsing,
+    /// A higher limit of its cost. The engine has throttled it, unless it is a new command.
+    Preempted,
+}
+
+impl Processed {
+    /// The number of records that were written.
+    pub fn record_count(&self) -> u32 {
+        if let Self::Entry(entry) = self { entry.record_count } else { 0 }
+    }
+}
+
 /// The records that one call wrote.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Processed {
-    /// The number of records. Without records there is nothing to append to the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The number of records; at least one.
     pub record_count: u32,
     /// The first position of the entry. It is that of the first record, unless positions are skipped.
     pub first_position: i64,
@@ -69,7 +108,7 @@ pub struct Processed {
     pub timestamp: i64,
 }
 
-impl Processed {
+impl Entry {
     /// The positions that a recovery has left unused before the records.
     pub fn skipped_positions(&self) -> i64 {
         self.last_position + 1 - self.first_position - i64::from(self.record_count)

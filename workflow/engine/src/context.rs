@@ -16,7 +16,7 @@ use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{
     BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent, DeploymentIntent,
-    HistoryDeletionIntent, Intent, ProcessInstanceIntent, RecordHeader, RejectionType,
+    HistoryDeletionIntent, Intent, ProcessInstanceIntent, RecordHeader, RejectionCause, RejectionType,
     ResourceDeletionIntent, SignalIntent, ValueType,
 };
 
@@ -134,6 +134,37 @@ pub enum Rejected {
     Written,
     /// The error occurred after first changes. They have to be undone before the rejection is written.
     RollBack(RejectionType, String),
+}
+
+/// A rejection whose cause a client may have to distinguish.
+#[derive(Clone, Debug)]
+pub struct Rejection {
+    /// Its type.
+    pub kind: RejectionType,
+    /// See [`AnswerFrame::cause`].
+    pub cause: RejectionCause,
+    /// See [`AnswerFrame::job_key`].
+    pub job_key: i64,
+    /// The text.
+    pub reason: String,
+}
+
+impl Rejection {
+    /// One without a specific cause.
+    pub fn new(kind: RejectionType, reason: impl Into<String>) -> Self {
+        Self { kind, cause: RejectionCause::Other, job_key: -1, reason: reason.into() }
+    }
+
+    /// Names the cause.
+    pub fn because(self, cause: RejectionCause) -> Self {
+        Self { cause, ..self }
+    }
+
+    /// Its part of a response.
+    pub fn frame(&self) -> AnswerFrame<'_> {
+        let Self { kind: rejection_type, cause, job_key, ref reason } = *self;
+        AnswerFrame { rejection_type, cause, job_key, message: reason, ..AnswerFrame::default() }
+    }
 }
 
 impl Context<'_, '_, '_> {
@@ -256,40 +287,40 @@ impl Context<'_, '_, '_> {
 
     /// Rejects the current command and answers the client.
     pub fn reject(&mut self, rejection_type: RejectionType, reason: &str, value: &[u8]) -> Outcome {
-        self.reject_as((rejection_type, reason), (rejection_type, reason), value)
+        let response = AnswerFrame { rejection_type, message: reason, ..AnswerFrame::default() };
+        self.reject_as((rejection_type, reason), response, value)
     }
 
-    /// Rejects the current command. The response has another type or reason than the record.
+    /// Like [`Self::reject`], with a cause.
+    pub fn reject_with(&mut self, rejection: &Rejection, value: &[u8]) -> Outcome {
+        self.reject_as((rejection.kind, &rejection.reason), rejection.frame(), value)
+    }
+
+    /// Rejects the current command. The response may have another type or reason than the record.
     pub fn reject_as(
         &mut self,
         recorded: (RejectionType, &str),
-        response: (RejectionType, &str),
+        response: AnswerFrame<'_>,
         value: &[u8],
     ) -> Outcome {
         let header = self.header;
         let _ = self.log.rejection(header.key, header.value_type, header.intent, recorded, value);
-        self.answer_rejection(response, value);
+        self.answer_command(AnswerFrame { value: rejected_for_client(value), ..response });
         Err(Rejected::Written)
     }
 
-    fn answer_rejection(&mut self, rejection: (RejectionType, &str), value: &[u8]) {
-        self.answer_command(rejection, rejected_for_client(value));
-    }
-
     /// Answers with the header of the current command, if it has a client.
-    fn answer_command(&mut self, (rejection_type, message): (RejectionType, &str), value: &[u8]) {
+    fn answer_command(&mut self, response: AnswerFrame<'_>) {
         if self.header.request_id < 0 {
             return;
         }
         let frame = AnswerFrame {
             request_id: self.header.request_id,
             partition_id: self.config.partition_id.into(),
-            rejection_type,
-            message,
             value_type: self.header.value_type,
             intent: i32::from(self.header.intent.0),
             key: self.header.key,
-            value,
+            ..response
         };
         self.effects.frame(FrameKind::Answer, &frame);
     }
@@ -301,7 +332,7 @@ impl Context<'_, '_, '_> {
 
     /// Answers the current command with its own value, before its effects take place.
     pub fn answer_with_command(&mut self, value: &[u8]) {
-        self.answer_command((RejectionType::NullVal, ""), value);
+        self.answer_command(AnswerFrame { value, ..AnswerFrame::default() });
     }
 
     /// Lets the client wait until the command has reached all partitions, and stores the answer.

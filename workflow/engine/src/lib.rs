@@ -45,10 +45,12 @@ mod processor;
 pub mod state;
 mod streams;
 pub mod table;
+mod unwind;
 mod work_limits;
 mod workers;
 
-pub use command::{Command, Processed};
+pub use backlog::{Arrival, Gate, HeldCommand};
+pub use command::{Blocked, Command, Entry, Processed};
 pub use config::{EngineConfig, OnlineConfig};
 pub use definition::{CompiledModel, MissingModel, ModelSource};
 pub use deployment::ParsedDeployment;

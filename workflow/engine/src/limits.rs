@@ -64,7 +64,7 @@ pub const LOOPING_COMMANDS: u64 = 5_000_000;
 /// After this many repetitions, the tokens of an expensive instance no longer advance in lockstep. Otherwise, many short loops
 /// would look like one that never ends.
 pub const DEPTH_FIRST_REPETITIONS: u32 = 3;
-/// The total size of the commands that wait for the steps of instances, bytes. Further ones are refused.
+/// The total size of the commands that wait, bytes. Further ones are refused.
 pub const HELD_BYTES_MAX: usize = 32 << 20;
 /// The accounted overhead of a held command, bytes.
 pub const HELD_COMMAND_BYTES: usize = 512;

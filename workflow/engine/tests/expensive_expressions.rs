@@ -5,7 +5,7 @@ use crate::common::bpmn::{Resource, node};
 use crate::common::harness::{Cause, Harness};
 use crate::common::paths::{element, file, flow_if, for_each, mappings, path, task, timer};
 use serde_json::json;
-use tidemill_engine::Effects;
+use tidemill_engine::{Blocked, Effects, Processed};
 use tidemill_feel::budget::Reading;
 use tidemill_feel::limits::EVALUATION_STEPS_MAX;
 use tidemill_record::{RejectionType, SliceOut};
@@ -160,14 +160,19 @@ fn a_sweep_yields_after_an_expensive_expression() {
 
 const CHEAP_STEPS: u64 = 30_000;
 
+fn is_creation_preempted(harness: &mut Harness, value: &serde_json::Value) -> bool {
+    let (value_type, intent, bytes) =
+        crate::common::harness::encoded("PROCESS_INSTANCE_CREATION", "CREATE", value);
+    matches!(harness.raw_command_only(value_type, intent, -1, bytes), Processed::Blocked(Blocked::Preempted))
+}
+
 #[test]
 fn a_preempted_command_leaves_no_trace() {
     let resources = [file("p", &[path("start s end"), script("s", SLOW, "")])];
     let [mut preempted, mut unlimited] = [(); 2].map(|()| deployed(&resources));
     let value = json!({ "bpmnProcessId": "p", "variables": with_text() });
     preempted.engine.set_preemption(Some(CHEAP_STEPS));
-    assert_eq!(preempted.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value), 0);
-    assert!(preempted.engine.take_preempted() && preempted.engine.entry_steps() <= CHEAP_STEPS);
+    assert!(is_creation_preempted(&mut preempted, &value) && preempted.engine.entry_steps() <= CHEAP_STEPS);
     assert_eq!(preempted.answers.len(), unlimited.answers.len());
     preempted.engine.set_preemption(None);
     for harness in [&mut preempted, &mut unlimited] {
@@ -183,8 +188,7 @@ fn a_command_with_large_records_is_preempted() {
     harness.engine.set_preemption(Some(CHEAP_STEPS));
     for (bytes, is_preempted) in [(10_000, false), (300_000, true)] {
         let value = json!({ "bpmnProcessId": "p", "variables": { "text": "a".repeat(bytes) } });
-        harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value);
-        assert_eq!(harness.engine.take_preempted(), is_preempted);
+        assert_eq!(is_creation_preempted(&mut harness, &value), is_preempted);
     }
 }
 
@@ -205,7 +209,7 @@ fn any_number_of_preempted_instances_let_others_pass() {
             if harness
                 .engine
                 .process_pending(index, pending, harness.now_ms, &mut out, &mut effects)
-                .record_count
+                .record_count()
                 > 0
             {
                 harness.entry_index = index;

@@ -50,7 +50,7 @@ fn an_endless_loop_does_not_block_others_and_can_be_cancelled() {
         .unwrap();
     for turn in 0..20 {
         let processed = harness.run(Cause::Pending);
-        assert!((1..1_000).contains(&processed.record_count));
+        assert!((1..1_000).contains(&processed.record_count()));
         assert!(harness.engine.has_pending(), "it never ends by itself");
         if turn == 3 {
             harness.check_replay();

@@ -106,7 +106,7 @@ fn held_requests_are_refused_when_they_are_too_many_or_too_old() {
     }
     assert_eq!(harness.redirects.len(), 3);
     harness.now_ms += HELD_MS_MAX;
-    assert_eq!(harness.engine.next_due_ms(), Some(harness.now_ms));
+    assert_eq!(harness.engine.next_timeout_ms(), Some(harness.now_ms));
     harness.run(Cause::Due);
     assert_eq!(harness.redirects.len(), count + 3);
     assert!(!is_immediate(

@@ -66,6 +66,14 @@ named_enum! {
 }
 
 named_enum! {
+    /// What a client has to know about a rejection beyond its type. Only responses have it.
+    RejectionCause {
+        Other = 0 "OTHER", FormDataChanged = 1 "FORM_DATA_CHANGED", FormRuleViolated = 2 "FORM_RULE_VIOLATED",
+        UserExcluded = 3 "USER_EXCLUDED", IdempotencyKeyReused = 4 "IDEMPOTENCY_KEY_REUSED",
+    }
+}
+
+named_enum! {
     /// Why a command was rejected; `NullVal` on all other records.
     RejectionType {
         InvalidArgument = 0 "INVALID_ARGUMENT", NotFound = 1 "NOT_FOUND", AlreadyExists = 2 "ALREADY_EXISTS",

@@ -94,6 +94,10 @@ record_value! {
         shown key: i64 = -1, "key";
         /// Encoded value of the answering record.
         shown value: &'a [u8] = &[], "value";
+        /// The specific cause of a rejection.
+        hidden_0_5 cause: crate::RejectionCause = crate::RejectionCause::Other, "cause";
+        /// The job that needs retries before the rejected command can succeed; -1 for none.
+        hidden_0_5 job_key: i64 = -1, "jobKey";
     }
 }
 

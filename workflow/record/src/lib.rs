@@ -49,7 +49,7 @@ pub use enums::{
     AutoMapping, AwaitedOutcome, BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType,
     ChangeCause, ClusterVariableScope, ErrorType, GrowthStep, HistoryDeletionType, JobKind,
     JobListenerEventType, JobResultType, LimitPhase, PermitMode, PermitTable, PlanWarningType, RecordType,
-    RejectionType, StuckReason, TopicStage, VariableDocumentUpdateSemantic,
+    RejectionCause, RejectionType, StuckReason, TopicStage, VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;

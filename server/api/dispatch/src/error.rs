@@ -3,8 +3,7 @@
 use tidemill_core::ids::PartitionId;
 use tidemill_identity::{Refusal, RefusalKind};
 use tidemill_record::frame::AnswerFrame;
-use tidemill_record::submission::{DATA_CHANGED, KEY_REUSED, RULE_VIOLATED, USER_EXCLUDED};
-use tidemill_record::{DEFAULT_TENANT, Intent, RejectionType, ValueType};
+use tidemill_record::{DEFAULT_TENANT, Intent, RejectionCause, RejectionType, ValueType};
 
 use crate::Reason;
 
@@ -256,14 +255,19 @@ pub fn unreadable(error: impl std::fmt::Display) -> ApiError {
 pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
     let code = ErrorCode::from(answer.rejection_type);
     // These messages are written for the person who fills in a form, so they get no prefix.
-    let plain = [
-        (DATA_CHANGED, Reason::FormDataChanged),
-        (RULE_VIOLATED, Reason::FormRuleViolated),
-        (USER_EXCLUDED, Reason::UserExcluded),
-    ];
-    if let Some((_, reason)) = plain.into_iter().find(|(start, _)| answer.message.starts_with(start)) {
-        return ApiError::new(code, answer.message).because(reason);
-    }
+    let plain = |reason| ApiError::new(code, answer.message).because(reason);
+    let reason = match answer.cause {
+        RejectionCause::FormDataChanged => return plain(Reason::FormDataChanged),
+        RejectionCause::FormRuleViolated => return plain(Reason::FormRuleViolated),
+        RejectionCause::UserExcluded => return plain(Reason::UserExcluded),
+        RejectionCause::IdempotencyKeyReused => Reason::IdempotencyKeyReused,
+        RejectionCause::Other if answer.rejection_type == RejectionType::ExceededBatchRecordSize => {
+            Reason::TooLarge
+        }
+        // The status is NOT_FOUND, as in Zeebe, although the incident exists.
+        RejectionCause::Other if answer.job_key >= 0 => Reason::InvalidState,
+        RejectionCause::Other => Reason::of_code(code),
+    };
     let intent =
         u8::try_from(answer.intent).map_or("UNKNOWN", |number| Intent(number).name(answer.value_type));
     let text = format!(
@@ -273,24 +277,8 @@ pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
     );
     // A rejected creation has created an instance only if its result was awaited.
     let is_created = answer.value_type == ValueType::ProcessInstanceCreation && answer.key > 0;
-    let job_key =
-        (answer.value_type == ValueType::Incident).then(|| job_without_retries(answer.message)).flatten();
-    let error =
-        ApiError { instance_key: is_created.then_some(answer.key), job_key, ..ApiError::new(code, text) };
-    match answer.rejection_type {
-        RejectionType::ExceededBatchRecordSize => error.because(Reason::TooLarge),
-        // The status is NOT_FOUND, as in Zeebe, although the incident exists.
-        _ if job_key.is_some() => error.because(Reason::InvalidState),
-        _ if answer.message.ends_with(KEY_REUSED) => error.because(Reason::IdempotencyKeyReused),
-        _ => error,
-    }
-}
-
-/// The job that the rejection of an incident's resolution names. The text is stored in the log and equals Zeebe's, so it
-/// cannot change.
-fn job_without_retries(rejection: &str) -> Option<i64> {
-    let (before, _) = rejection.split_once("' has no retries left")?;
-    before.rsplit_once("job with key '")?.1.parse().ok()
+    let job_key = (answer.job_key >= 0).then_some(answer.job_key);
+    ApiError { instance_key: is_created.then_some(answer.key), job_key, reason, ..ApiError::new(code, text) }
 }
 
 /// Formats an ISO 8601 duration as Java does: `PT1S`, `PT0.25S`, `PT1M30S`, `PT2H`.
@@ -343,6 +331,16 @@ mod tests {
             ErrorCode::InvalidArgument,
             "Command 'COMPLETE' rejected with code 'EXCEEDED_BATCH_RECORD_SIZE': because",
         );
+    }
+
+    #[test]
+    fn the_reason_does_not_depend_on_the_message() {
+        let message = "its name was already used for a different request or by another user";
+        let answer =
+            AnswerFrame { rejection_type: RejectionType::InvalidArgument, message, ..Default::default() };
+        assert_eq!(rejection(&answer).reason, Reason::InvalidArgument);
+        let reused = AnswerFrame { cause: RejectionCause::IdempotencyKeyReused, message: "", ..answer };
+        assert_eq!(rejection(&reused).reason, Reason::IdempotencyKeyReused);
     }
 
     #[test]

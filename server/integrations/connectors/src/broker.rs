@@ -31,6 +31,8 @@ pub struct BrokerError {
     pub status: Option<u16>,
     /// The title of the problem, such as `RESOURCE_EXHAUSTED`. It may be empty.
     pub title: String,
+    /// The stable name of the cause. It may be empty.
+    pub reason: String,
     /// The explanation.
     pub detail: String,
 }
@@ -38,7 +40,7 @@ pub struct BrokerError {
 impl BrokerError {
     /// The request could not be sent, or its response was lost.
     pub fn without_response(detail: impl ToString) -> Self {
-        Self { status: None, title: String::new(), detail: detail.to_string() }
+        Self { status: None, title: String::new(), reason: String::new(), detail: detail.to_string() }
     }
 
     /// Whether the same request may succeed later.
@@ -101,6 +103,12 @@ impl Broker {
         Err(BrokerError {
             status: Some(response.status().as_u16()),
             title: problem["title"].as_str().unwrap_or_default().to_owned(),
+            reason: response
+                .headers()
+                .get("tidemill-reason")
+                .and_then(|it| it.to_str().ok())
+                .unwrap_or_default()
+                .to_owned(),
             detail: detail.unwrap_or("the broker refused the request").to_owned(),
         })
     }
@@ -159,7 +167,11 @@ impl Broker {
         match &self.topic {
             Some(name) if topics.is_empty() => {
                 let detail = format!("the topic '{name}' does not exist, or belongs to another tenant");
-                Err(BrokerError { status: Some(404), title: "NOT_FOUND".to_owned(), detail })
+                Err(BrokerError {
+                    status: Some(404),
+                    title: "NOT_FOUND".to_owned(),
+                    ..BrokerError::without_response(detail)
+                })
             }
             _ => Ok(topics),
         }

@@ -11,14 +11,12 @@ mod sink_throttle;
 
 use std::collections::VecDeque;
 
-use tidemill_core::invariant::Violation;
 use tidemill_core::time::Now;
-use tidemill_engine::Command;
+use tidemill_engine::{Arrival, Command, Engine, Gate};
 use tidemill_record::value::{JobBatchValue, Value};
 use tidemill_record::{JobBatchIntent, RawRecord, ValueType};
 
-use crate::command_queue::{CommandQueue, Queued, validate_queues};
-use crate::{Partition, Refusal};
+use crate::Partition;
 use controller::{Controller, Sample};
 use sink_throttle::SinkThrottle;
 
@@ -29,21 +27,12 @@ const INTERVAL_NS: u64 = 250_000_000;
 const KEY_SAMPLES_MAX: usize = 48;
 /// A creation is refused if the queue would take longer than this to reach it, seconds.
 const WAIT_S_MAX: f64 = 2.0;
-/// A creation that has waited this long is refused, because the limit has fallen since it arrived, ns.
-const WAITED_NS_MAX: u64 = 5_000_000_000;
-/// The maximum number of commands in a queue.
-const QUEUE_LENGTH_MAX: usize = 4_096;
 /// Creations are released in groups at this interval, ns.
 const RELEASE_INTERVAL_NS: u64 = 2_000_000;
 /// Unused permits accumulate for this long, ns.
 const BURST_NS: u64 = 100_000_000;
 /// Long instances are throttled earlier and wait longer while a sink has used this fraction of its permitted lag.
 const CONGESTED_SINK_LAG: f64 = 0.15;
-
-const OVERLOADED: Refusal = Refusal {
-    message: "the partition is overloaded and continues its running instances first; slow down and try again",
-    transient: false,
-};
 
 /// An average.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,17 +63,14 @@ struct Interval {
     timer_delay_s: Mean,
 }
 
-/// The limit on new instances, and the creations that wait for it.
+/// The limit on new instances.
 #[derive(Default)]
 pub(crate) struct Pacing {
     controller: Controller,
     interval: Interval,
     /// The start of recent intervals, each with a key above all earlier ones.
     keys: VecDeque<(u64, i64)>,
-    creations: CommandQueue,
     pub(crate) sink_throttle: SinkThrottle,
-    /// Job activations that wait for the throttle.
-    activations: CommandQueue,
     /// When the next creation may be processed, monotonic ns.
     next_permit_ns: u64,
     /// When nothing was due for the last time, epoch ms.
@@ -136,13 +122,6 @@ impl Pacing {
         }
     }
 
-    /// Checks that the queues are within their bounds, and empty unless this replica is the leader.
-    pub(crate) fn validate(&self, is_leader: bool) -> Result<(), Violation> {
-        let count_max = if is_leader { QUEUE_LENGTH_MAX } else { 0 };
-        validate_queues(std::slice::from_ref(&self.creations), count_max)?;
-        validate_queues(std::slice::from_ref(&self.activations), count_max)
-    }
-
     fn take_permit(&mut self, now_ns: u64) -> bool {
         if let Some(limit) = self.controller.limit() {
             if now_ns < self.next_permit_ns {
@@ -156,11 +135,11 @@ impl Pacing {
     }
 
     /// When queued commands or throttled work have to be released, monotonic ns.
-    pub(crate) fn next_deadline_ns(&self, now_ns: u64) -> Option<u64> {
+    pub(crate) fn next_deadline_ns(&self, engine: &Engine, now_ns: u64) -> Option<u64> {
         let earliest_ns = now_ns + RELEASE_INTERVAL_NS;
-        let creations = (!self.creations.is_empty()).then(|| self.next_permit_ns.max(earliest_ns));
+        let creations = engine.holds_at(Gate::Creations).then(|| self.next_permit_ns.max(earliest_ns));
         let throttled = Some(self.sink_throttle.jobs_open_ns()).filter(|open_ns| *open_ns > now_ns);
-        let activations = (!self.activations.is_empty()).then_some(earliest_ns);
+        let activations = engine.holds_at(Gate::Activations).then_some(earliest_ns);
         creations.into_iter().chain(throttled.or(activations)).min()
     }
 }
@@ -178,27 +157,26 @@ impl Partition {
 
     /// Queues or refuses a command that exceeds its rate. Returns `false` if it can be processed now.
     pub(crate) fn pace(&mut self, command: &Command<'_>, now: Now) -> bool {
-        let (pacing, now_ns) = (&mut self.pacing, now.monotonic_ns);
-        let (queue, length_max) = match command.value_type {
+        let (pacing, engine, now_ns) = (&mut self.pacing, &self.state.engine, now.monotonic_ns);
+        let gate = match command.value_type {
             _ if command.request_id < 0 => return false,
             ValueType::ProcessInstanceCreation
-                if !pacing.creations.is_empty() || !pacing.take_permit(now_ns) =>
+                if engine.holds_at(Gate::Creations) || !pacing.take_permit(now_ns) =>
             {
-                let length_max =
-                    pacing.controller.limit().map_or(usize::MAX, |limit| (limit * WAIT_S_MAX) as usize);
-                (&mut pacing.creations, length_max.min(QUEUE_LENGTH_MAX))
+                Gate::Creations
             }
             ValueType::JobBatch
-                if !pacing.activations.is_empty() || now_ns < pacing.sink_throttle.jobs_open_ns() =>
+                if engine.holds_at(Gate::Activations) || now_ns < pacing.sink_throttle.jobs_open_ns() =>
             {
-                (&mut pacing.activations, QUEUE_LENGTH_MAX)
+                Gate::Activations
             }
             _ => return false,
         };
-        if queue.has_room(command, length_max) {
-            queue.push(Queued::new(command, now, -1, WAITED_NS_MAX));
+        let limit = pacing.controller.limit().filter(|_| gate == Gate::Creations);
+        if limit.is_some_and(|limit| engine.held_at(gate).len() >= (limit * WAIT_S_MAX) as usize) {
+            self.refuse(&gate.refusal(command.request_id));
         } else {
-            self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
+            self.hold(gate, command, &Arrival::at(now.wall.ms(), -1));
         }
         true
     }
@@ -239,35 +217,24 @@ impl Partition {
 
     /// Processes the queued creations that the limit permits.
     pub(crate) fn run_creations(&mut self, now: Now, scratch: &mut [u8]) {
-        while let Some(is_expired) = self.pacing.creations.front().map(|queued| queued.is_expired(now))
-            && self.can_dequeue()
-            && (is_expired || self.pacing.take_permit(now.monotonic_ns))
-        {
-            let queued = self.pacing.creations.pop().expect("the queue is not empty");
-            self.run_paced(&queued, now, scratch);
+        while self.can_dequeue(Gate::Creations) && self.pacing.take_permit(now.monotonic_ns) {
+            self.run_paced(Gate::Creations, now, scratch);
         }
     }
 
     /// Processes the queued job activations.
     pub(crate) fn run_activations(&mut self, now: Now, scratch: &mut [u8]) {
-        while !self.pacing.activations.is_empty() && self.can_dequeue() {
-            let queued = self.pacing.activations.pop().expect("the queue is not empty");
-            self.run_paced(&queued, now, scratch);
+        while self.can_dequeue(Gate::Activations) {
+            self.run_paced(Gate::Activations, now, scratch);
         }
     }
 
-    fn run_paced(&mut self, queued: &Queued, now: Now, scratch: &mut [u8]) {
-        if self.readmit(queued, OVERLOADED, now) {
+    fn run_paced(&mut self, gate: Gate, now: Now, scratch: &mut [u8]) {
+        if let Some(held) = self.readmit(gate, now) {
             // The stage histograms exclude the time in the queue.
-            self.process_admitted(&queued.command.command(), now, now.monotonic_ns as i64, scratch);
+            let arrival = Arrival::at(held.arrival.at_ms, now.monotonic_ns as i64);
+            self.process_admitted(&held.command(), &arrival, now, scratch);
         }
-    }
-
-    /// Refuses the queued commands and removes the limits, because this replica stops processing.
-    pub(crate) fn refuse_paced(&mut self) {
-        let Pacing { creations, activations, .. } = std::mem::take(&mut *self.pacing);
-        self.refuse_queue(creations);
-        self.refuse_queue(activations);
     }
 }
 

@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn over_the_limit_work_finishes_one_at_a_time_with_eviction_in_between() {
         let mut waiting = WaitingWork::default();
-        let (first, own) = (waiting.add(Work::Prefetch, None), waiting.add(Work::Own, None));
+        let (first, own) = (waiting.add(Work::Prefetch), waiting.add(Work::Own));
         waiting.expect_reads(own, 1);
         let mut state = Backpressure::Off;
         let mut admitted = |is_over_limit, can_evict, waiting: &WaitingWork, numbers: [u64; 2]| {
@@ -56,12 +56,12 @@ mod tests {
         assert_eq!(admitted(false, true, &waiting, [first, own]), [true, true]);
         assert_eq!(admitted(true, true, &waiting, [first, own]), [true, false]);
         assert_eq!(admitted(true, true, &waiting, [first, own]), [true, false]);
-        waiting.done(first, &Work::Prefetch);
-        let second = waiting.add(Work::Prefetch, None);
+        waiting.done(first);
+        let second = waiting.add(Work::Prefetch);
         assert_eq!(admitted(true, true, &waiting, [own, second]), [false, false]);
         assert_eq!(admitted(true, false, &waiting, [own, second]), [true, false], "eviction has stalled");
         waiting.on_read(own);
-        let own = waiting.add(Work::Own, None);
+        let own = waiting.add(Work::Own);
         assert_eq!(admitted(true, true, &waiting, [own, second]), [true, false], "it misses more rows");
         waiting.note_own_progress();
         assert_eq!(admitted(true, true, &waiting, [own, second]), [false, false]);

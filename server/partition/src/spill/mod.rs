@@ -42,7 +42,7 @@ use crate::snapshot::{Helper, Task};
 pub(crate) use blocking::BlockingSpill;
 pub(crate) use files::{Health, ROWS_SUFFIX, SpillFile, file_number};
 pub use files::{SpillFiles, SpillSettings};
-pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
+pub(crate) use waiting::{WaitingWork, Work};
 
 use backpressure::Backpressure;
 use budget::RowBudget;

@@ -1,85 +1,22 @@
-//! Work that waits for rows or for a compilation. Commands for the same entity keep their order.
+//! Counts the reads and compilations that work waits for.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use tidemill_core::time::{Now, Timestamp};
-use tidemill_engine::{Command, ParsedDeployment};
-use tidemill_record::{Intent, ValueType};
+use tidemill_engine::Gate;
 
 use crate::state_machine::PendingQuery;
 
-/// The limit on waiting commands and queries. Beyond it, backpressure is applied to clients.
+/// The limit on work that waits for loading. Beyond it, backpressure is applied to clients.
 const WAITING_COUNT_MAX: usize = 256;
-/// The limit on their total size.
-const WAITING_BYTES_MAX: usize = 32 << 20;
-
-/// An owned copy of a command that is waiting.
-pub(crate) struct WaitingCommand {
-    value_type: ValueType,
-    intent: Intent,
-    key: i64,
-    operation_reference: i64,
-    pub(crate) request_id: i64,
-    value: Vec<u8>,
-    /// When it left the gateway, -1 when that is unknown.
-    pub(crate) sent_ns: i64,
-    /// The wall time at which it would have been processed without waiting.
-    arrived_at: Timestamp,
-    /// The resources of a large deployment, once they are parsed.
-    pub(crate) parsed: Option<Arc<ParsedDeployment>>,
-}
-
-impl WaitingCommand {
-    pub(crate) fn new(command: &Command<'_>, now: Now, sent_ns: i64) -> Self {
-        let Command { value_type, intent, key, operation_reference, request_id, value } = *command;
-        Self {
-            value_type,
-            intent,
-            key,
-            operation_reference,
-            request_id,
-            value: value.to_vec(),
-            sent_ns,
-            arrived_at: now.wall,
-            parsed: None,
-        }
-    }
-
-    /// The time at which to process it. The shard gives a command from another partition at least its sender's
-    /// timestamp, which can be ahead of the local clock. Point-in-time recovery relies on that order.
-    pub(crate) fn processing_time(&self, now: Now) -> Now {
-        if self.request_id < 0 { Now { wall: now.wall.max(self.arrived_at), ..now } } else { now }
-    }
-
-    pub(crate) fn command(&self) -> Command<'_> {
-        Command {
-            value_type: self.value_type,
-            intent: self.intent,
-            key: self.key,
-            operation_reference: self.operation_reference,
-            request_id: self.request_id,
-            value: &self.value,
-        }
-    }
-}
 
 pub(crate) enum Work {
-    Command(WaitingCommand),
+    /// The first of the commands that the engine holds at this gate.
+    Commands(Gate),
     Query(PendingQuery),
     /// Only loads the rows. The caller that needs them retries by itself.
     Prefetch,
     /// The partition's own work: leftover commands, sweeps, job pushes, and applying the leader's entries.
     Own,
-}
-
-impl Work {
-    fn byte_count(&self) -> usize {
-        match self {
-            Self::Command(command) => command.value.len(),
-            Self::Query(_) | Self::Prefetch | Self::Own => 0,
-        }
-    }
 }
 
 /// Identifies work across the rounds in which it misses rows. The partition's own work gets a new number in each round.
@@ -91,10 +28,6 @@ pub(super) enum WaiterId {
 
 struct Waiter {
     work: Work,
-    /// The key of the entity that the work refers to.
-    subject: Option<i64>,
-    /// The preceding work for the same entity, which must finish first.
-    predecessor: Option<u64>,
     read_count: usize,
     /// How often it has missed rows.
     round_count: u32,
@@ -105,7 +38,6 @@ struct Waiter {
 pub(crate) struct WaitingWork {
     waiters: BTreeMap<u64, Waiter>,
     count: u64,
-    byte_count: usize,
     /// How often the partition's own work has missed rows since it last made progress. It is retried in a later event
     /// loop iteration, and its rows must not be evicted before then.
     own_round_count: u32,
@@ -119,26 +51,16 @@ impl WaitingWork {
     }
 
     pub(crate) fn has_room(&self) -> bool {
-        self.waiters.len() < WAITING_COUNT_MAX && self.byte_count < WAITING_BYTES_MAX
+        self.waiters.len() < WAITING_COUNT_MAX
     }
 
     /// Whether the work with these numbers uses less than half of the capacity.
     pub(crate) fn is_below_half(&self, numbers: impl Iterator<Item = u64>) -> bool {
-        let waiters = numbers.filter_map(|number| self.waiters.get(&number));
-        let (count, bytes) =
-            waiters.fold((0, 0), |(count, bytes), waiter| (count + 1, bytes + waiter.work.byte_count()));
-        count < WAITING_COUNT_MAX / 2 && bytes < WAITING_BYTES_MAX / 2
+        numbers.filter(|number| self.contains(*number)).count() < WAITING_COUNT_MAX / 2
     }
 
     pub(crate) fn contains(&self, number: u64) -> bool {
         self.waiters.contains_key(&number)
-    }
-
-    pub(crate) fn command_mut(&mut self, number: u64) -> Option<&mut WaitingCommand> {
-        match &mut self.waiters.get_mut(&number)?.work {
-            Work::Command(command) => Some(command),
-            _ => None,
-        }
     }
 
     /// How often the work with this number has waited.
@@ -155,23 +77,16 @@ impl WaitingWork {
         self.waiters.values().any(|waiter| matches!(waiter.work, Work::Own))
     }
 
-    /// Whether any work for this entity is waiting.
-    pub(crate) fn has_subject(&self, subject: i64) -> bool {
-        self.last_for(Some(subject)).is_some()
+    /// The number that the next work gets.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.count + 1
     }
 
-    fn last_for(&self, subject: Option<i64>) -> Option<u64> {
-        subject?;
-        self.waiters.iter().rev().find(|(_, waiter)| waiter.subject == subject).map(|(number, _)| *number)
-    }
-
-    /// Queues work after any earlier work for the entity `subject`. Returns its number.
-    pub(crate) fn add(&mut self, work: Work, subject: Option<i64>) -> u64 {
+    /// Adds work, and returns its number.
+    pub(crate) fn add(&mut self, work: Work) -> u64 {
         self.count += 1;
-        self.byte_count += work.byte_count();
-        let predecessor = self.last_for(subject);
         self.own_round_count += u32::from(matches!(work, Work::Own));
-        self.waiters.insert(self.count, Waiter { work, subject, predecessor, read_count: 0, round_count: 1 });
+        self.waiters.insert(self.count, Waiter { work, read_count: 0, round_count: 1 });
         self.count
     }
 
@@ -213,25 +128,18 @@ impl WaitingWork {
         }
     }
 
-    fn is_ready(&self, waiter: &Waiter) -> bool {
-        waiter.read_count == 0 && waiter.predecessor.is_none_or(|before| !self.waiters.contains_key(&before))
-    }
-
     pub(crate) fn has_ready(&self) -> bool {
-        self.waiters.values().any(|waiter| self.is_ready(waiter))
+        self.waiters.values().any(|waiter| waiter.read_count == 0)
     }
 
-    /// Takes the oldest work that is ready. Later work for the same entity waits until it is [`Self::done`].
+    /// Takes the oldest work that is ready. [`Self::done`] or [`Self::put_back`] has to follow.
     pub(crate) fn take_ready(&mut self) -> Option<(u64, Work)> {
-        let number =
-            self.waiters.iter().find(|(_, waiter)| self.is_ready(waiter)).map(|(number, _)| *number)?;
-        let waiter = self.waiters.get_mut(&number).expect("just found");
-        Some((number, std::mem::replace(&mut waiter.work, Work::Own)))
+        let (number, waiter) = self.waiters.iter_mut().find(|(_, waiter)| waiter.read_count == 0)?;
+        Some((*number, std::mem::replace(&mut waiter.work, Work::Own)))
     }
 
     /// Removes work that was taken and has finished.
-    pub(crate) fn done(&mut self, number: u64, work: &Work) {
-        self.byte_count -= work.byte_count();
+    pub(crate) fn done(&mut self, number: u64) {
         self.waiters.remove(&number).expect("it was taken");
     }
 
@@ -250,7 +158,6 @@ impl WaitingWork {
 
     /// Removes and returns all work, which the caller must refuse.
     pub(crate) fn take_all(&mut self) -> impl Iterator<Item = Work> + use<> {
-        self.byte_count = 0;
         self.own_round_count = 0;
         std::mem::take(&mut self.waiters).into_values().map(|waiter| waiter.work)
     }
@@ -266,51 +173,37 @@ impl WaitingWork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tidemill_record::JobIntent;
 
-    fn command(key: i64) -> Work {
-        let (value_type, intent) = (ValueType::Job, JobIntent::Complete.into());
-        let command =
-            Command { value_type, intent, key, operation_reference: -1, request_id: key, value: b"value" };
-        Work::Command(WaitingCommand::new(&command, Now { wall: Timestamp(0), monotonic_ns: 0 }, -1))
-    }
-
-    fn take_key(waiting: &mut WaitingWork) -> Option<i64> {
-        let (number, work) = waiting.take_ready()?;
-        waiting.done(number, &work);
-        let Work::Command(command) = work else { panic!("only commands wait") };
-        Some(command.command().key)
+    fn take_number(waiting: &mut WaitingWork) -> Option<u64> {
+        waiting.take_ready().map(|(number, _)| number).inspect(|number| waiting.done(*number))
     }
 
     #[test]
-    fn commands_for_an_entity_keep_their_order() {
+    fn work_is_ready_after_its_last_read() {
         let mut waiting = WaitingWork::default();
-        let first = waiting.add(command(1), Some(7));
+        let [first, other] = [7, 8].map(|key| waiting.add(Work::Commands(Gate::Entity(key))));
         waiting.expect_reads(first, 2);
-        assert!(waiting.has_subject(7) && !waiting.has_subject(8));
-        waiting.add(command(2), Some(7));
-        let other = waiting.add(command(3), Some(8));
         waiting.expect_reads(other, 1);
-        assert_eq!((take_key(&mut waiting), waiting.has_ready()), (None, false));
+        assert_eq!((take_number(&mut waiting), waiting.has_ready()), (None, false));
         waiting.on_read(other);
-        assert_eq!(take_key(&mut waiting), Some(3));
+        assert_eq!(take_number(&mut waiting), Some(other));
         waiting.on_read(first);
-        assert_eq!(take_key(&mut waiting), None, "one read is missing");
+        assert_eq!(take_number(&mut waiting), None, "one read is missing");
         waiting.on_read(first);
         let (number, work) = waiting.take_ready().expect("its rows are loaded");
         waiting.put_back(number, work);
         waiting.expect_reads(number, 1);
-        assert_eq!((waiting.rounds_max(), take_key(&mut waiting)), (2, None), "it has missed another row");
+        assert_eq!((waiting.rounds_max(), take_number(&mut waiting)), (2, None), "it has missed another row");
         waiting.on_read(first);
-        assert_eq!([take_key(&mut waiting), take_key(&mut waiting)], [Some(1), Some(2)]);
-        assert!(waiting.is_empty() && waiting.byte_count == 0);
+        assert_eq!(take_number(&mut waiting), Some(first));
+        assert!(waiting.is_empty());
     }
 
     #[test]
     fn own_work_keeps_its_rows_until_it_makes_progress() {
         let mut waiting = WaitingWork::default();
         for round in 1..=3 {
-            let number = waiting.add(Work::Own, None);
+            let number = waiting.add(Work::Own);
             waiting.expect_reads(number, 1);
             assert!(waiting.has_own() && waiting.rounds_max() == round);
             waiting.on_read(number);
@@ -323,20 +216,20 @@ mod tests {
     #[test]
     fn a_share_of_the_capacity_counts_only_its_own_work() {
         let mut waiting = WaitingWork::default();
-        let numbers: Vec<u64> = (0..200).map(|key| waiting.add(command(key), None)).collect();
+        let numbers: Vec<u64> = (0..200).map(|_| waiting.add(Work::Prefetch)).collect();
         let is_below_half =
             |waiting: &WaitingWork, count| waiting.is_below_half(numbers.iter().copied().take(count));
         assert_eq!([0, 127, 128].map(|count| is_below_half(&waiting, count)), [true, true, false]);
-        assert_eq!(take_key(&mut waiting), Some(0));
+        assert_eq!(take_number(&mut waiting), Some(1));
         assert!(is_below_half(&waiting, 128), "finished work does not count");
     }
 
     #[test]
     fn waiting_work_is_bounded() {
         let mut waiting = WaitingWork::default();
-        for key in 0..WAITING_COUNT_MAX {
+        for _ in 0..WAITING_COUNT_MAX {
             assert!(waiting.has_room());
-            waiting.add(command(key as i64), None);
+            waiting.add(Work::Prefetch);
         }
         assert!(!waiting.has_room());
         assert_eq!(waiting.take_all().count(), WAITING_COUNT_MAX);

@@ -188,7 +188,7 @@ impl StateMachine {
         }
     }
 
-    /// Lets the engine write entry `index` into `out`. Returns `None` if it wrote no records. Otherwise, the caller
+    /// Lets the engine write entry `index` into `out`. If it does, the caller
     /// appends the entry and calls [`Self::hold_effects`].
     pub(crate) fn process(
         &mut self,
@@ -196,18 +196,21 @@ impl StateMachine {
         now_ms: i64,
         out: &mut SliceOut<'_>,
         process: impl FnOnce(&mut Engine, u64, i64, &mut SliceOut<'_>, &mut Effects) -> Processed,
-    ) -> Option<Processed> {
+    ) -> Processed {
         let first_position = self.engine.next_position();
         self.effects.clear();
         let processed = process(&mut self.engine, index, now_ms, out, &mut self.effects);
         assert!(!out.overflowed(), "the engine bounds its batch");
-        if processed.record_count == 0 {
+        let Processed::Entry(entry) = processed else {
             // Commands that are sent to other partitions again depend on entries that were appended before.
             self.pending.hold(index - 1, &self.effects);
             self.engine.undo_after(index - 1);
-            return None;
-        }
-        assert_eq!(processed.first_position, first_position, "positions have no gaps");
+            if let Processed::Refused(refusal) = &processed {
+                self.push_refusal(refusal, index - 1);
+            }
+            return processed;
+        };
+        assert_eq!(entry.first_position, first_position, "positions have no gaps");
         self.entry_bytes += out.bytes().len() as u64;
         let has_headroom = self.memory_bytes_max.saturating_sub(self.memory_bytes) >= AMPLE_HEADROOM_BYTES;
         let factor = if has_headroom { AMPLE_HEADROOM_FACTOR } else { 1 };
@@ -217,7 +220,7 @@ impl StateMachine {
             self.memory_bytes = self.engine.memory_bytes();
             self.update_memory_limits();
         }
-        Some(processed)
+        processed
     }
 
     /// Holds the effects of the entry that was just appended until it is committed. `sent_ns` is when the gateway sent

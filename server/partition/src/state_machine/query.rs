@@ -4,13 +4,12 @@
 use std::collections::VecDeque;
 
 use tidemill_core::metrics::{Counter, Labels, Registry};
-use tidemill_engine::QueryError;
+use tidemill_engine::{Blocked, MissingModel, QueryError};
 use tidemill_raft::{Raft, ReadResult, RequestId};
 use tidemill_record::frame::{FrameKind, QueryFrame, RefusalFrame, encoded};
 use tidemill_record::value::Value;
 
 use super::{EffectKind, StateMachine};
-use crate::cold_work::Missing;
 
 /// gRPC's UNAVAILABLE: the query can be retried.
 const UNAVAILABLE: i32 = 14;
@@ -53,7 +52,7 @@ impl PendingQuery {
 pub(super) struct Queries {
     pending: VecDeque<PendingQuery>,
     /// Queries that need spilled rows or an uncompiled model.
-    blocked: Vec<(PendingQuery, Missing)>,
+    blocked: Vec<(PendingQuery, Blocked)>,
     count: u64,
     /// When the pending [`CONFIRMATION`] started, epoch ms.
     confirming_ms: Option<i64>,
@@ -131,7 +130,7 @@ impl StateMachine {
     }
 
     /// Removes a query that has to wait, and returns it with the reason.
-    pub(crate) fn take_blocked_query(&mut self) -> Option<(PendingQuery, Missing)> {
+    pub(crate) fn take_blocked_query(&mut self) -> Option<(PendingQuery, Blocked)> {
         self.queries.blocked.pop()
     }
 
@@ -160,7 +159,8 @@ impl StateMachine {
         );
     }
 
-    fn push_refusal(&mut self, refusal: &RefusalFrame<'_>, committed: u64) {
+    /// Sends a refusal once the log is committed up to this index, unless the command has no client.
+    pub(crate) fn push_refusal(&mut self, refusal: &RefusalFrame<'_>, committed: u64) {
         if refusal.request_id >= 0 {
             let index = self.pending.last_index().unwrap_or(0).max(committed);
             self.pending.push(index, EffectKind::Frame(FrameKind::Refusal as u32), &encoded(refusal));
@@ -168,15 +168,17 @@ impl StateMachine {
     }
 
     /// Executes a query, or returns why it has to wait.
-    pub(crate) fn execute_query(&mut self, query: &PendingQuery, index: u64) -> Option<Missing> {
+    pub(crate) fn execute_query(&mut self, query: &PendingQuery, index: u64) -> Option<Blocked> {
         let frame = query.frame();
         match self.engine.query(&frame) {
             Ok(response) => {
                 let bytes = encoded(&response.frame(frame.request_id));
                 self.pending.push(index, EffectKind::Frame(FrameKind::QueryAnswer as u32), &bytes);
             }
-            Err(QueryError::Missing(rows)) => return Some(Missing::Rows(rows)),
-            Err(QueryError::MissingModel(key)) => return Some(Missing::Model(key)),
+            Err(QueryError::Missing(rows)) => return Some(Blocked::Rows(rows)),
+            Err(QueryError::MissingModel(key)) => {
+                return Some(Blocked::Model(MissingModel { key, failure: None }));
+            }
             Err(error) => {
                 self.queries.metrics.failed.increment();
                 let (partition, name, key) = (self.partition(), frame.question, frame.key);

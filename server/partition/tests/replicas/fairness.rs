@@ -1,12 +1,13 @@
 //! Expensive commands do not delay cheap ones. Work is measured in evaluation steps, and time is simulated.
 
 use tidemill_core::time::{Now, Timestamp};
-use tidemill_engine::limits::{INLINE_MODEL_BYTES, NS_PER_STEP};
+use tidemill_engine::limits::{HELD_BYTES_MAX, INLINE_MODEL_BYTES, NS_PER_STEP};
 use tidemill_engine::{Command, Reading};
 use tidemill_record::compact::first_timestamp;
-use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
+use tidemill_record::frame::{FrameKind, QueryFrame, RefusalFrame, encoded};
+use tidemill_record::query::{CloseForDeletion, Request};
 use tidemill_record::value::{DeploymentResource, DeploymentValue, ProcessInstanceCreationValue, Value};
-use tidemill_record::{DeploymentIntent, ListBuffer, ProcessInstanceCreationIntent, ValueType};
+use tidemill_record::{DeploymentIntent, Document, ListBuffer, ProcessInstanceCreationIntent, ValueType};
 
 use super::cold_rows::partition;
 use super::world::World;
@@ -173,14 +174,21 @@ fn deferred_commands_are_refused_when_the_queue_is_full_they_expire_or_the_broke
     const UNAVAILABLE: i32 = 14;
     let mut world = deployed(1);
     create(&mut world, "expensive");
-    (0..1_025).for_each(|_| create_refused(&mut world));
+    let large = "x".repeat(HELD_BYTES_MAX / 32);
+    let value = ProcessInstanceCreationValue { bpmn_process_id: "expensive", ..Default::default() };
+    let variables = Document::EMPTY.with_text("text", Some(&large));
+    let value = encoded(&ProcessInstanceCreationValue { variables: Document(&variables), ..value });
+    let intent = ProcessInstanceCreationIntent::Create.into();
+    (0..17).for_each(|_| {
+        submit_refused(&mut world, |world| submit(world, ValueType::ProcessInstanceCreation, intent, &value))
+    });
     (0..10).for_each(|_| world.turn(0));
     assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED]);
     for _ in 0..2 {
         world.now_ns += 10_000_000_000;
         (0..10).for_each(|_| world.turn(0));
     }
-    assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED; 1_025]);
+    assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED; 17]);
     world.clients.other_frames.clear();
     create(&mut world, "expensive");
     create_refused(&mut world);
@@ -282,4 +290,24 @@ fn commands_that_wait_for_a_model_leave_capacity_for_other_commands() {
     submit_refused(&mut world, |world| create(world, "large"));
     run_until(&mut world, |world| requests.iter().all(|it| world.clients.done.contains(it)));
     assert_eq!(refusal_codes(&world), [tidemill_partition::RESOURCE_EXHAUSTED]);
+}
+
+#[test]
+fn a_partition_that_is_closed_for_its_deletion_writes_nothing_for_a_while() {
+    let mut world = deployed(1);
+    create(&mut world, "each");
+    let (now_ns, request) = (world.now_ns, CloseForDeletion {}.encode(-1));
+    let closed = world.replicas[0].partition.as_mut().expect("it runs");
+    closed.query(&QueryFrame::take(&request).unwrap(), now_ns).unwrap();
+    let position = closed.engine().next_position();
+    submit_refused(&mut world, |world| create(world, "cheap"));
+    for _ in 0..20 {
+        world.now_ns += 1_000_000_000;
+        world.turn(0);
+    }
+    assert_eq!(refusal_codes(&world), [tidemill_partition::RESOURCE_EXHAUSTED]);
+    assert!(partition(&world, 0).engine().has_pending());
+    assert_eq!(partition(&world, 0).engine().next_position(), position);
+    world.now_ns += CloseForDeletion::SECONDS * 1_000_000_000;
+    run_until(&mut world, |world| partition(world, 0).engine().state().elements.is_empty());
 }

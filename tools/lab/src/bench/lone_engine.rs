@@ -1,7 +1,7 @@
 //! An engine alone, driven as a partition does it: each command is an entry that is committed at once.
 
 use crate::bench::cold_file::ColdFile;
-use tidemill_engine::{Command, Effect, Effects, Engine, EngineConfig};
+use tidemill_engine::{Blocked, Command, Effect, Effects, Engine, EngineConfig, Processed};
 use tidemill_record::frame::{AnswerFrame, FrameKind, PushFrame, StreamOpenFrame, encoded};
 use tidemill_record::value::{
     DeploymentResource, DeploymentValue, JobValue, ProcessInstanceCreationValue, Value,
@@ -105,20 +105,19 @@ impl LoneEngine {
             let effects = &mut self.effects;
             let processed = self.engine.process(self.entry_index, &command, NOW_MS, &mut out, effects);
             self.entry_bytes = out.bytes().len();
-            match &self.cold_file {
-                Some(file) if processed.record_count == 0 => {
-                    let missing = self.engine.take_missing();
-                    file.thaw(&mut self.engine, &missing);
+            match (&self.cold_file, processed) {
+                (Some(file), Processed::Blocked(Blocked::Rows(missing))) => {
+                    file.thaw(&mut self.engine, &missing)
                 }
-                _ => break processed,
+                (_, processed) => break processed,
             }
         };
-        assert!(processed.record_count > 0, "every command leaves a record");
+        assert!(processed.record_count() > 0, "every command leaves a record");
         self.engine.release(self.entry_index);
         if let Some(file) = &mut self.cold_file {
             file.shrink(&mut self.engine);
         }
-        processed.record_count
+        processed.record_count()
     }
 
     /// Creates an instance from an encoded command. Gives the number of records.

@@ -4,22 +4,17 @@ use tidemill_record::JobKind;
 use tidemill_record::value::JobValue;
 
 use super::ApplierContext;
-use super::job::{put_encoded_job, put_job, set_job_of_element};
+use super::job::{put_job, set_job_of_element};
 use crate::state::{JobState, NumberRow, State};
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let (key, job): (i64, JobValue<'_>) = (context.key(), context.value());
-    put_job(context.state, key, JobState::Activatable, &job);
-    set_in_element(context.state, key, &job);
+    add_job(context.state, key, &job);
 }
 
-/// Stores a new job that has just been encoded.
-pub fn add_job(state: &mut State, key: i64, job: &JobValue<'_>, encoded: &[u8]) {
-    put_encoded_job(state, key, JobState::Activatable, job, encoded);
-    set_in_element(state, key, job);
-}
-
-fn set_in_element(state: &mut State, key: i64, job: &JobValue<'_>) {
+/// Stores the job of an event.
+pub fn add_job(state: &mut State, key: i64, job: &JobValue<'_>) {
+    put_job(state, key, JobState::Activatable, job);
     if matches!(job.job_kind, JobKind::ExecutionListener | JobKind::TaskListener) {
         let NumberRow { number } = state.listener_indexes.row(&job.element_instance_key).unwrap_or_default();
         state.listener_indexes.put(

@@ -1,4 +1,7 @@
-//! Inputs that wait for leftover commands. Those in one *lane* keep their order.
+//! The table of all inputs that wait. Its commands share one budget and one deadline.
+//!
+//! An input that waits for steps is in a *lane*, which the engine schedules. A command that waits for anything else is at a
+//! *gate*, which the owner of the engine opens. The inputs of one place keep their order.
 //!
 //! A held command is not in the log, so it can still be refused, and the log shows inputs in the order in which they took
 //! effect. A held timer stays in the index of due timers, where sweeps skip it.
@@ -7,9 +10,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use tidemill_record::ValueType;
+use tidemill_record::frame::RefusalFrame;
 
 use super::{Backlog, Rank, Task};
 use crate::command::Command;
+use crate::deployment::ParsedDeployment;
 use crate::limits::{HELD_BYTES_MAX, HELD_COMMAND_BYTES, HELD_MS_MAX};
 use crate::state::State;
 
@@ -27,18 +32,91 @@ pub struct TimerOwner {
     pub uses_signals: bool,
 }
 
+/// The gRPC status code.
+const RESOURCE_EXHAUSTED: i32 = 8;
+
+/// What commands wait for outside the engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Gate {
+    /// The rate of new instances.
+    Creations,
+    /// The rate of job activations.
+    Activations,
+    /// The end of a pause of expensive work, by the number of retries with a higher limit that the commands have had.
+    Pause(usize),
+    /// The thread that parses large deployments.
+    Parser,
+    /// The rows or the model that the first command for the entity with this key needs.
+    Entity(i64),
+}
+
+impl Gate {
+    /// The response to a request that cannot wait here any longer.
+    pub fn refusal(self, request_id: i64) -> RefusalFrame<'static> {
+        Place::Gate(self).refusal(request_id)
+    }
+}
+
+/// Where an input waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Place {
+    /// That of a root process instance has its key.
+    Lane(i64),
+    /// Gates come after all lanes.
+    Gate(Gate),
+}
+
+impl Place {
+    /// See [`Gate::refusal`].
+    pub fn refusal(self, request_id: i64) -> RefusalFrame<'static> {
+        let (message, transient) = match self {
+            Self::Lane(_) => (
+                "the request has to wait for a process instance that is still running earlier steps; try again",
+                true,
+            ),
+            Self::Gate(Gate::Creations | Gate::Activations) => (
+                "the partition is overloaded and continues its running instances first; slow down and try again",
+                false,
+            ),
+            Self::Gate(_) => ("too many expensive commands are waiting; slow down and try again", true),
+        };
+        RefusalFrame { request_id, code: RESOURCE_EXHAUSTED, message, transient, moved_to: 0 }
+    }
+}
+
+/// What a command keeps while it waits.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    /// When it reached the partition, epoch ms.
+    pub at_ms: i64,
+    /// When the gateway sent it, monotonic ns; -1 if that is unknown.
+    pub sent_ns: i64,
+    /// The resources of a large deployment, once they are parsed.
+    pub parsed: Option<Arc<ParsedDeployment>>,
+}
+
+impl Arrival {
+    /// That of a new command.
+    #[inline]
+    pub fn at(at_ms: i64, sent_ns: i64) -> Self {
+        Self { at_ms, sent_ns, parsed: None }
+    }
+}
+
 /// A copy of a command.
 #[derive(Clone, Debug)]
 pub struct HeldCommand {
+    /// Its first ticket.
+    pub id: u64,
     header: Command<'static>,
     value: Arc<[u8]>,
-    lane: i64,
-    /// The wall-clock time of its arrival, epoch ms.
-    pub arrived_ms: i64,
+    place: Place,
+    /// Its arrival.
+    pub arrival: Arrival,
     /// Whether it has waited for an expensive instance. Later inputs then no longer wait for it.
-    pub is_stalled: bool,
+    pub(crate) is_stalled: bool,
     /// Its ticket, which is renewed when a stall ends.
-    pub ticket: u64,
+    pub(crate) ticket: u64,
 }
 
 impl HeldCommand {
@@ -69,11 +147,13 @@ struct Lane {
 /// All held inputs.
 #[derive(Debug, Default)]
 pub struct HeldInputs {
-    lanes: BTreeMap<i64, Lane>,
+    lanes: BTreeMap<Place, Lane>,
     commands: BTreeMap<u64, HeldCommand>,
+    /// The arrival times and IDs of the commands that time out.
+    deadlines: BTreeSet<(i64, u64)>,
     byte_count: usize,
-    /// The commands that broadcast signals.
-    signals: BTreeSet<u64>,
+    /// The commands in lanes that broadcast signals, with those lanes.
+    signals: BTreeMap<u64, i64>,
     /// The commands for jobs, by job.
     jobs: BTreeSet<(i64, u64)>,
     timer_count: usize,
@@ -92,6 +172,21 @@ impl HeldInputs {
         self.lanes.is_empty()
     }
 
+    /// Whether an input waits for steps.
+    #[inline]
+    pub fn has_lanes(&self) -> bool {
+        matches!(self.lanes.first_key_value(), Some((Place::Lane(_), _)))
+    }
+
+    /// The commands at a gate.
+    pub fn at_gate(&self, gate: Gate) -> impl ExactSizeIterator<Item = &HeldCommand> {
+        let inputs = self.lanes.get(&Place::Gate(gate)).map(|lane| lane.inputs.iter()).unwrap_or_default();
+        inputs.map(|input| match input {
+            Held::Command(id) => &self.commands[id],
+            Held::Timer { .. } => unreachable!("timers wait only in lanes"),
+        })
+    }
+
     /// The number of held timers.
     pub fn timer_count(&self) -> usize {
         self.timer_count
@@ -99,17 +194,17 @@ impl HeldInputs {
 
     /// The first input of a lane.
     pub fn first(&self, lane: i64) -> Option<Held> {
-        self.lanes.get(&lane)?.inputs.front().copied()
+        self.lanes.get(&Place::Lane(lane))?.inputs.front().copied()
     }
 
     /// The latest timer that has entered a lane.
     pub fn last_timer(&self, lane: i64) -> Option<DueTimer> {
-        self.lanes.get(&lane)?.last_timer
+        self.lanes.get(&Place::Lane(lane))?.last_timer
     }
 
     /// Whether a lane contains a command.
     pub fn has_command(&self, lane: i64) -> bool {
-        self.lanes.get(&lane).is_some_and(|lane| lane.byte_count > 0)
+        self.lanes.get(&Place::Lane(lane)).is_some_and(|lane| lane.byte_count > 0)
     }
 
     /// The command of a [`Held::Command`].
@@ -117,9 +212,14 @@ impl HeldInputs {
         &self.commands[&id]
     }
 
-    /// Whether the command of this request is held.
-    pub fn has_request(&self, request_id: i64) -> bool {
-        self.commands.values().any(|held| held.header.request_id == request_id)
+    /// The command with this ID, if it is held.
+    pub fn command_mut(&mut self, id: u64) -> Option<&mut HeldCommand> {
+        self.commands.get_mut(&id)
+    }
+
+    /// All commands, the oldest first.
+    pub fn commands(&self) -> impl Iterator<Item = &HeldCommand> {
+        self.commands.values()
     }
 
     /// Whether a command for this job is held.
@@ -129,12 +229,12 @@ impl HeldInputs {
 
     /// The broadcasts that later inputs wait for, with their lanes. The latest comes first.
     pub fn signals_before(&self, rank: Rank) -> impl Iterator<Item = (i64, Command<'_>)> {
-        let signals = self.signals.range(..rank.ticket).rev().map(|id| (*id, &self.commands[id]));
+        let signals = self.signals.range(..rank.ticket).rev().map(|(id, lane)| (*lane, &self.commands[id]));
         signals
-            .filter(move |(id, it)| {
-                !it.is_stalled && it.ticket < rank.ticket && self.first(it.lane) == Some(Held::Command(*id))
+            .filter(move |(lane, it)| {
+                !it.is_stalled && it.ticket < rank.ticket && self.first(*lane) == Some(Held::Command(it.id))
             })
-            .map(|(_, it)| (it.lane, it.command()))
+            .map(|(lane, it)| (lane, it.command()))
     }
 
     /// The lane of the last timer before this rank whose instance uses signals.
@@ -142,9 +242,10 @@ impl HeldInputs {
         self.signaling_timers.range(..(rank.ticket, i64::MIN)).next_back().map(|(_, root)| *root)
     }
 
-    /// When the oldest command has waited too long, epoch ms of the wall clock.
-    pub fn next_timeout_ms(&self) -> Option<i64> {
-        self.commands.first_key_value().map(|(_, oldest)| oldest.arrived_ms.saturating_add(HELD_MS_MAX))
+    /// When the oldest command has waited too long, epoch ms, and its ID.
+    #[inline]
+    pub fn next_timeout(&self) -> Option<(i64, u64)> {
+        self.deadlines.first().map(|(arrived_ms, id)| (arrived_ms.saturating_add(HELD_MS_MAX), *id))
     }
 
     /// The first timer after the cursor that could exist.
@@ -173,24 +274,45 @@ impl HeldInputs {
 }
 
 impl Backlog {
-    /// Holds a command. Returns false if there is no room. One lane can take half of the capacity.
-    pub fn hold_command(&mut self, lane: i64, command: &Command<'_>, ticket: u64, arrived_ms: i64) -> bool {
+    /// Holds a command, or refuses it if there is no room. One place can take half of the capacity.
+    pub fn hold_command(
+        &mut self,
+        place: Place,
+        command: &Command<'_>,
+        id: u64,
+        arrival: &Arrival,
+    ) -> Result<(), RefusalFrame<'static>> {
         let (held, bytes) = (&mut self.held, HELD_COMMAND_BYTES + command.value.len());
-        if held.byte_count + held.lanes.get(&lane).map_or(0, |lane| lane.byte_count) >= HELD_BYTES_MAX {
-            return false;
+        if held.byte_count + held.lanes.get(&place).map_or(0, |lane| lane.byte_count) >= HELD_BYTES_MAX {
+            return Err(place.refusal(command.request_id));
         }
         let Command { value_type, intent, key, operation_reference, request_id, value } = *command;
         let header = Command { value_type, intent, key, operation_reference, request_id, value: &[] };
         held.commands.insert(
-            ticket,
-            HeldCommand { header, value: value.into(), lane, arrived_ms, is_stalled: false, ticket },
+            id,
+            HeldCommand {
+                id,
+                header,
+                value: value.into(),
+                place,
+                arrival: arrival.clone(),
+                is_stalled: false,
+                ticket: id,
+            },
         );
-        held.signals.extend((value_type == ValueType::Signal).then_some(ticket));
-        held.jobs.extend((value_type == ValueType::Job).then_some((key, ticket)));
+        if let Place::Lane(lane) = place
+            && value_type == ValueType::Signal
+        {
+            held.signals.insert(id, lane);
+        }
+        // A copy that another partition sends again would have to be parsed again.
+        let times_out = request_id >= 0 || place != Place::Gate(Gate::Parser);
+        held.deadlines.extend(times_out.then_some((arrival.at_ms, id)));
+        held.jobs.extend((value_type == ValueType::Job).then_some((key, id)));
         held.byte_count += bytes;
-        held.lanes.entry(lane).or_default().byte_count += bytes;
-        self.hold(lane, Held::Command(ticket));
-        true
+        held.lanes.entry(place).or_default().byte_count += bytes;
+        self.hold(place, Held::Command(id));
+        Ok(())
     }
 
     /// Holds a timer that a sweep has found.
@@ -207,35 +329,35 @@ impl Backlog {
     /// Holds a due timer in the lane of its root process instance.
     pub fn hold_timer(&mut self, root: i64, timer: DueTimer, ticket: u64, is_throttled: bool) {
         self.held.timer_count += 1;
-        let lane = self.held.lanes.entry(root).or_default();
+        let lane = self.held.lanes.entry(Place::Lane(root)).or_default();
         lane.last_timer = lane.last_timer.max(Some(timer));
-        self.hold(root, Held::Timer { timer, ticket, is_throttled });
+        self.hold(Place::Lane(root), Held::Timer { timer, ticket, is_throttled });
     }
 
-    fn hold(&mut self, lane: i64, input: Held) {
-        let inputs = &mut self.held.lanes.entry(lane).or_default().inputs;
+    fn hold(&mut self, place: Place, input: Held) {
+        let inputs = &mut self.held.lanes.entry(place).or_default().inputs;
         inputs.push_back(input);
         if inputs.len() == 1 {
-            self.schedule_lane(lane);
+            self.update_place(place);
         }
     }
 
-    /// Marks a command as stalled, or ends its stall and puts it behind the work that has overtaken it.
+    /// Marks a broadcast as stalled, or ends its stall and puts it behind the work that has overtaken it.
     pub fn set_stalled(&mut self, id: u64, is_stalled: bool) {
         let ticket = self.next_ticket();
         let command = self.held.commands.get_mut(&id).expect("the caller has found it");
         command.is_stalled = is_stalled;
         if is_stalled {
-            self.turns.wake(Task::Lane(command.lane));
+            self.turns.wake(Task::Lane(self.held.signals[&id]));
         } else {
             command.ticket = ticket;
         }
     }
 
-    /// Removes an input from its lane.
-    pub fn release(&mut self, key: i64, input: Held) {
+    /// Removes an input from its place.
+    pub fn release(&mut self, place: Place, input: Held) {
         let held = &mut self.held;
-        let lane = held.lanes.get_mut(&key).expect("an input has a lane");
+        let lane = held.lanes.get_mut(&place).expect("an input has a lane");
         let at = lane.inputs.iter().position(|other| *other == input).expect("an input is in its lane");
         lane.inputs.remove(at);
         if let Held::Command(id) = input {
@@ -243,24 +365,23 @@ impl Backlog {
             let bytes = HELD_COMMAND_BYTES + command.value.len();
             (lane.byte_count, held.byte_count) = (lane.byte_count - bytes, held.byte_count - bytes);
             held.signals.remove(&id);
+            held.deadlines.remove(&(command.arrival.at_ms, id));
             held.jobs.remove(&(command.header.key, id));
-        } else if let Held::Timer { ticket, .. } = input {
+        } else if let (Held::Timer { ticket, .. }, Place::Lane(key)) = (input, place) {
             held.signaling_timers.remove(&(ticket, key));
             held.timer_count -= 1;
             if held.timer_count == 0 {
                 (held.cursor, held.behind_cursor) = Default::default();
             }
         }
-        self.schedule_lane(key);
+        self.update_place(place);
     }
 
-    /// Removes the oldest command if it has waited too long at this time, and returns the ID of its request.
-    pub fn release_timed_out(&mut self, now_ms: i64) -> Option<i64> {
-        self.held.next_timeout_ms().filter(|at_ms| *at_ms <= now_ms)?;
-        let (&id, command) = self.held.commands.first_key_value()?;
-        let request_id = command.header.request_id;
-        self.release(command.lane, Held::Command(id));
-        Some(request_id)
+    /// Removes a command, and returns the response for its client.
+    pub fn refuse(&mut self, id: u64) -> RefusalFrame<'static> {
+        let HeldCommand { place, header, .. } = self.held.commands[&id];
+        self.release(place, Held::Command(id));
+        place.refusal(header.request_id)
     }
 
     /// Returns all held timers to the sweeps, and gives each remaining lane a turn.
@@ -271,19 +392,23 @@ impl Backlog {
             lane.inputs.retain(|input| matches!(input, Held::Command(_)));
             lane.last_timer = None;
         }
-        for lane in held.lanes.keys().copied().collect::<Vec<i64>>() {
-            self.schedule_lane(lane);
+        for place in Vec::from_iter(held.lanes.keys().copied()) {
+            self.update_place(place);
         }
     }
 
-    fn schedule_lane(&mut self, lane: i64) {
+    /// Removes an empty place, and schedules the first input of a lane.
+    fn update_place(&mut self, place: Place) {
+        let first = self.held.lanes[&place].inputs.front().copied();
+        if first.is_none() {
+            self.held.lanes.remove(&place);
+        }
+        let Place::Lane(lane) = place else { return };
         let task = Task::Lane(lane);
         self.turns.wake(task);
-        if let Some(first) = self.held.first(lane) {
-            self.turns.schedule(task, matches!(first, Held::Timer { is_throttled: true, .. }));
-        } else {
-            self.held.lanes.remove(&lane);
-            self.turns.remove(task);
+        match first {
+            Some(first) => self.turns.schedule(task, matches!(first, Held::Timer { is_throttled: true, .. })),
+            None => self.turns.remove(task),
         }
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
 
-pub use held::{DueTimer, Held, HeldInputs, TimerOwner};
+pub use held::{Arrival, DueTimer, Gate, Held, HeldCommand, HeldInputs, Place, TimerOwner};
 pub use leftover::{Classified, Leftover, Role, Subject, queue_of, root_of};
 pub use queue::{Group, Origin, Pause, Queue, Rank};
 pub use turns::Task;
@@ -63,7 +63,7 @@ pub struct Backlog {
 impl Backlog {
     /// Forgets everything but the held commands, because the tables have changed in another way.
     pub fn clear(&mut self) {
-        if self.last_position > 0 || !self.held.is_empty() {
+        if self.last_position > 0 || self.held.has_lanes() {
             *self = Self {
                 held: std::mem::take(&mut self.held),
                 last_ticket: self.last_ticket,

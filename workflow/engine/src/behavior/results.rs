@@ -148,6 +148,7 @@ fn send_failure(
         intent: i32::from(Intent::from(ProcessInstanceCreationIntent::CreateWithAwaitingResult).0),
         key: process_instance_key,
         value: &[],
+        ..AnswerFrame::default()
     };
     send(context, &frame);
 }

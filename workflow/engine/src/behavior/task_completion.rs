@@ -4,10 +4,10 @@ use tidemill_record::Document;
 use tidemill_record::task_headers::{self, COMPLETED_BY_VARIABLE};
 use tidemill_record::value::UserTaskValue;
 
-use super::submissions::{self, LimitedInput, Rejection};
+use super::submissions::{self, LimitedInput};
 use super::variables::{self, Writer};
 use super::{events, task_exclusions, transitions};
-use crate::context::Context;
+use crate::context::{Context, Rejection};
 use crate::instance::Instance;
 
 /// The variables for the name of the completing user. After a migration, the task and its element can name different ones.

@@ -8,15 +8,13 @@ use std::collections::BTreeSet;
 use tidemill_feel::with_warnings;
 use tidemill_model::{Element, ElementType, PropertyText};
 use tidemill_record::message_pack::{NIL, Reader, items, put_array_header, put_text};
-use tidemill_record::submission::USER_EXCLUDED;
 use tidemill_record::task_headers::{self, EXCLUDED_USERS};
 use tidemill_record::value::UserTaskValue;
-use tidemill_record::{Document, ErrorType, RejectionType};
+use tidemill_record::{Document, ErrorType, RejectionCause, RejectionType};
 
-use super::submissions::Rejection;
 use super::user_task_migration::is_native;
 use super::variables;
-use crate::context::Context;
+use crate::context::{Context, Rejection};
 use crate::expression::{Property, user_task};
 use crate::failure::Failure;
 use crate::instance::Instance;
@@ -191,14 +189,17 @@ pub fn check(
     if users.iter().all(|it| it.is_empty()) {
         return Ok(());
     }
-    let current =
-        evaluate(context, instance).map_err(|failure| (RejectionType::InvalidState, failure.message))?;
+    let current = evaluate(context, instance)
+        .map_err(|failure| Rejection::new(RejectionType::InvalidState, failure.message))?;
     let voters = voting_body(context.state, instance).map(|body_key| voters(context.state, body_key));
     let mut excluded = task_headers::list(task.custom_headers, EXCLUDED_USERS)
         .into_iter()
         .chain(current.into_iter().chain(voters).flatten());
     match excluded.find(|it| users.contains(&it.as_str())) {
-        Some(user) => Err((RejectionType::Forbidden, format!("{USER_EXCLUDED}: '{user:.100}'"))),
+        Some(user) => {
+            let reason = format!("The task excludes this user: '{user:.100}'");
+            Err(Rejection::new(RejectionType::Forbidden, reason).because(RejectionCause::UserExcluded))
+        }
         None => Ok(()),
     }
 }

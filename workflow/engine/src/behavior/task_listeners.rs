@@ -18,7 +18,7 @@ use super::{
     global_listeners, incidents, task_completion, task_listener_jobs, transitions, user_tasks, variables,
 };
 use crate::awaiting_clients::AwaitingClient;
-use crate::context::Context;
+use crate::context::{Context, Rejection};
 use crate::instance::Instance;
 use crate::log::WrittenRecord;
 use crate::state::{State, TaskTransitionRow};
@@ -116,9 +116,9 @@ fn finish(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, transition
         Intent::Completing => {
             let result = match task_completion::evaluate(context, instance, &task) {
                 Ok(result) => result,
-                Err((kind, reason)) => {
-                    reject_client_as(context, instance.key, kind, &reason);
-                    return deny(context, instance, &reason);
+                Err(rejection) => {
+                    reject_client_as(context, instance.key, &rejection);
+                    return deny(context, instance, &rejection.reason);
                 }
             };
             let task =
@@ -259,15 +259,10 @@ pub fn write_document(
 
 /// Rejects the request that waits for the transition of an element instance's user task, if there is one.
 pub fn reject_client(context: &mut Context<'_, '_, '_>, element_instance_key: i64, reason: &str) {
-    reject_client_as(context, element_instance_key, RejectionType::InvalidState, reason);
+    reject_client_as(context, element_instance_key, &Rejection::new(RejectionType::InvalidState, reason));
 }
 
-fn reject_client_as(
-    context: &mut Context<'_, '_, '_>,
-    element_instance_key: i64,
-    rejection_type: RejectionType,
-    reason: &str,
-) {
+fn reject_client_as(context: &mut Context<'_, '_, '_>, element_instance_key: i64, rejection: &Rejection) {
     let Some(transition) = context.state.task_transition(element_instance_key) else { return };
     let key = transition.task.user_task_key;
     let Some(client) = context.awaiting.remove(key) else { return };
@@ -282,12 +277,10 @@ fn reject_client_as(
     let frame = AnswerFrame {
         request_id: client.request_id,
         partition_id: context.config.partition_id.into(),
-        rejection_type,
-        message: reason,
         value_type,
         intent,
         key,
-        value: &[],
+        ..rejection.frame()
     };
     context.effects.frame(FrameKind::Answer, &frame);
 }

@@ -4,10 +4,8 @@
 //! into the batch is also rolled back. If it is the first one, it is rejected. A follow-up command is left for a later
 //! batch.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-
 use tidemill_base::running_step;
-use tidemill_feel::budget::{self, Preempted};
+use tidemill_feel::budget;
 use tidemill_record::value::ErrorValue;
 use tidemill_record::{
     DeferralIntent, ErrorIntent, Intent, MessageSubscriptionIntent, RecordView, RejectionType, ValueType,
@@ -18,7 +16,6 @@ use super::preemption::CommandLimit;
 use crate::backlog::{NO_INSTANCE, Role, Subject, queue_of};
 use crate::behavior::resumption;
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
-use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::keys::KeyGenerator;
 use crate::limits::{
@@ -28,8 +25,8 @@ use crate::limits::{
 use crate::log::{Log, LogSavepoint, WrittenRecord};
 use crate::processor;
 use crate::state::{BytesRow, StateSavepoint};
-use crate::table::MissingRows;
-use crate::table::{RowTooLarge, hash_bytes};
+use crate::table::hash_bytes;
+use crate::unwind::{Unwound, catch};
 
 /// The state of everything that a command can change, from before the command.
 struct CommandSavepoint {
@@ -293,14 +290,14 @@ impl Engine {
         );
         let failing_on = self.config.failing_on;
         let mut context = self.context(log, effects, &record, request_id);
-        let result = catch_unwind(AssertUnwindSafe(|| {
+        let result = catch(|| {
             let _limit = limit.map(|limit| budget::preempt_after(limit.start, limit.steps));
             let outcome = processor::process(&mut context, record.body);
             // The test hook panics after the processor, so that there are changes to roll back.
             let must_fail = failing_on.is_some_and(|pattern| contains(record.body, pattern));
             assert!(!must_fail, "told to fail");
             outcome
-        }));
+        });
         let records = log.record_count as usize;
         if matches!(result, Ok(Err(_))) {
             self.note_subject(Subject::of(&record));
@@ -311,21 +308,21 @@ impl Engine {
         };
         let command_result = match result {
             Ok(_) if limit.is_some_and(|limit| log.end() > limit.end) => CommandResult::Preempted,
-            Err(panic) if panic.is::<Preempted>() => CommandResult::Preempted,
+            Err(Unwound::Preempted) => CommandResult::Preempted,
             Ok(_) if log.overflowed() || records > RECORDS_IN_BATCH_MAX || log.end() > end_max => {
                 CommandResult::Overflow
             }
-            Err(panic) if panic.is::<RowTooLarge>() => CommandResult::Overflow,
+            Err(Unwound::RowTooLarge) => CommandResult::Overflow,
             Ok(_) => CommandResult::Done,
             // The whole entry waits for the row or the model (missing_rows.rs).
-            Err(panic) if panic.is::<MissingRows>() || panic.is::<MissingModel>() => resume_unwind(panic),
-            Err(panic) => CommandResult::Panicked(panic_message(panic.as_ref())),
+            Err(missing @ (Unwound::Rows(_) | Unwound::Model(_))) => missing.resume(),
+            Err(panic @ Unwound::Panic(_)) => CommandResult::Panicked(panic.message()),
         };
         self.current = current;
         if matches!(command_result, CommandResult::Preempted)
             && limit.is_some_and(|limit| limit.abandons_entry)
         {
-            resume_unwind(Box::new(Preempted));
+            Unwound::Preempted.resume();
         }
         if !matches!(command_result, CommandResult::Done) {
             self.roll_back(log, effects, &savepoint);
@@ -464,11 +461,4 @@ pub fn step_fingerprint(value_type: ValueType, intent: Intent, subject: &[u8]) -
 
 fn contains(body: &[u8], pattern: &[u8]) -> bool {
     body.windows(pattern.len()).any(|part| part == pattern)
-}
-
-/// The message of a panic.
-pub(super) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-    text.unwrap_or_else(|| "processing failed without a message".to_owned())
 }

@@ -6,15 +6,13 @@
 //!
 //! The records do not depend on where a model was compiled.
 
-use std::sync::Arc;
-
 use tidemill_record::print::check_value;
 use tidemill_record::value::{DeploymentValue, Value};
 use tidemill_record::{DeploymentIntent, ValueType};
 
 use super::Engine;
 use crate::command::Command;
-use crate::definition::{CompiledModel, MissingModel, ModelSource};
+use crate::definition::{CompiledModel, ModelSource};
 use crate::deployment::{ParsedDeployment, read_all, read_distributed};
 use crate::processor::deployment_create::{is_distributed, is_known};
 
@@ -24,11 +22,6 @@ impl Engine {
     pub fn defer_compilation(&mut self, defers: bool) {
         self.definitions.inline_bytes_max =
             if defers { self.config.inline_model_bytes_max } else { usize::MAX };
-    }
-
-    /// The model because of which the last entry was abandoned.
-    pub fn take_missing_model(&mut self) -> Option<MissingModel> {
-        self.missing_model.take()
     }
 
     /// The resource of the process definition or decision requirements with this key.
@@ -84,10 +77,5 @@ impl Engine {
             let value = DeploymentValue::take(&bytes).ok()?;
             Some(if is_distributed { read_distributed(&value) } else { read_all(&value, free_bytes) })
         }
-    }
-
-    /// Supplies the parsed resources of the next command. The caller has to reset them to `None` after that command.
-    pub fn set_parsed_deployment(&mut self, parsed: Option<Arc<ParsedDeployment>>) {
-        self.definitions.deployment = parsed;
     }
 }

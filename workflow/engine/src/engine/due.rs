@@ -15,7 +15,7 @@ use tidemill_record::{
 use super::Engine;
 use crate::backlog::{DueTimer, TimerOwner, root_of};
 use crate::behavior::idempotency;
-use crate::command::{Command, Processed};
+use crate::command::{Blocked, Command, Processed};
 use crate::effects::Effects;
 use crate::limits::{AUTOMATIC_TIMER_MS_MIN, RESEND_INTERVAL_MS};
 use crate::log::{Log, WrittenRecord};
@@ -73,7 +73,6 @@ impl Engine {
             ShownTime::Pinned(pinned_ms) => next.filter(|at_ms| *at_ms <= pinned_ms).map(|_| 0),
         };
         next.into_iter()
-            .chain(held.next_timeout_ms())
             .chain(self.next_resend_ms())
             .chain(self.next_permit_resend_ms())
             .chain(self.next_batch_ms())
@@ -103,8 +102,7 @@ impl Engine {
             && self.next_batch_ms().is_none_or(|due_ms| due_ms > now_ms)
     }
 
-    /// Processes a limited number of items that are due at `now_ms`, in one entry. If the result has no records,
-    /// nothing has to be appended. Commands may still have been sent to other partitions.
+    /// Processes a limited number of items that are due at `now_ms`, in one entry.
     pub fn process_due(
         &mut self,
         entry_index: u64,
@@ -112,10 +110,10 @@ impl Engine {
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
     ) -> Processed {
-        let processed = self.attempt(None, out, effects, |engine, out, effects| {
+        let mut processed = self.attempt(None, out, effects, |engine, out, effects| {
             engine.run_due(entry_index, now_ms, out, effects)
         });
-        if !self.missing.is_empty() {
+        if let Processed::Blocked(Blocked::Rows(rows)) = &mut processed {
             let shown_ms = self.state.shown_time().at(now_ms);
             let candidates = self.migration_candidates();
             let limit = job_limits::next_unsettled(&self.state, &self.config);
@@ -123,7 +121,7 @@ impl Engine {
             let repaired =
                 Vec::from_iter(repaired.take(self.config.work.due_per_sweep).map(|(_, key, _)| key));
             let first_timer = self.backlog.held.sweep_start();
-            self.want_more(|wanted| {
+            self.want_more(rows, |wanted| {
                 limit.iter().for_each(|limit| wanted.add_limit_step(limit));
                 wanted.add_due_accounts();
                 wanted.add_due(first_timer, shown_ms);
@@ -182,7 +180,6 @@ impl Engine {
                 self.backlog.hold_swept(timer, owner);
             }
         }
-        self.refuse_timed_out(effects);
         processed
     }
 

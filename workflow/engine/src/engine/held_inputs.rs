@@ -1,37 +1,24 @@
 //! Holds the inputs that `order.rs` blocks, and processes them later.
 
-use tidemill_record::frame::{FrameKind, RefusalFrame};
+use tidemill_record::frame::RefusalFrame;
 use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{JobIntent, TimerIntent, UserTaskIntent, ValueType};
 
 use super::Engine;
 use super::order::Input;
 use super::preemption::Abandons;
-use crate::backlog::{DueTimer, Held, Origin, Rank, Task, TimerOwner, root_of};
+use crate::backlog::{DueTimer, Held, Origin, Place, Rank, Task, TimerOwner, root_of};
 use crate::behavior::suspension::UNANSWERED;
-use crate::command::{Command, Processed};
+use crate::command::{Blocked, Command, Processed};
 use crate::effects::Effects;
 use crate::limits::LATE_TIMER_MS;
 use crate::log::Log;
 use crate::state::{Search, texts_hash};
 
-/// The gRPC status code.
-const RESOURCE_EXHAUSTED: i32 = 8;
-const BUSY: &str =
-    "the request has to wait for a process instance that is still running earlier steps; try again";
-
-/// Refuses a request that cannot be held any longer. Other partitions repeat their commands by themselves.
-pub(super) fn refuse(request_id: i64, effects: &mut Effects) {
-    if request_id >= 0 {
-        let refusal = RefusalFrame {
-            request_id,
-            code: RESOURCE_EXHAUSTED,
-            message: BUSY,
-            transient: true,
-            moved_to: 0,
-        };
-        effects.frame(FrameKind::Refusal, &refusal);
-    }
+/// Why a held input has not run in its turn.
+enum NotRun {
+    Blocked(Task),
+    Refused(RefusalFrame<'static>),
 }
 
 /// Inputs keep their order if they are for one instance, have one correlation key or signal name, or are distributed.
@@ -47,10 +34,14 @@ fn lane_of(input: Input<'_>, command: &Command<'_>, ticket: u64) -> i64 {
 }
 
 impl Engine {
-    /// Holds or refuses a new command if it has to wait. `now_ms` is the time of the entry.
+    /// The lane in which a new command has to wait. `now_ms` is the time of the entry.
     #[inline]
-    pub(super) fn holds(&mut self, command: &Command<'_>, now_ms: i64, effects: &mut Effects) -> bool {
-        (!self.is_at_rest() || self.has_late_timers(now_ms)) && self.hold_if_blocked(command, now_ms, effects)
+    pub(super) fn lane_if_blocked(&mut self, command: &Command<'_>, now_ms: i64) -> Option<i64> {
+        if self.is_at_rest() && !self.has_late_timers(now_ms) {
+            None
+        } else {
+            self.find_lane(command, now_ms)
+        }
     }
 
     #[inline]
@@ -61,17 +52,14 @@ impl Engine {
             && !self.is_memory_exhausted()
     }
 
-    fn hold_if_blocked(&mut self, command: &Command<'_>, now_ms: i64, effects: &mut Effects) -> bool {
-        let Some(input) = self.input_of(command) else { return false };
+    fn find_lane(&mut self, command: &Command<'_>, now_ms: i64) -> Option<i64> {
+        let input = self.input_of(command)?;
         let ticket = self.origin.ticket;
         let lane = lane_of(input, command, ticket);
         let is_blocked = self.hold_late_timers(input, command, now_ms).is_some()
             || self.backlog.held.first(lane).is_some()
             || self.blocker(input, Rank::of_input(ticket)).is_some();
-        if is_blocked && !self.backlog.hold_command(lane, command, ticket, self.wall_clock_ms) {
-            refuse(command.request_id, effects);
-        }
-        is_blocked
+        is_blocked.then_some(lane)
     }
 
     /// While the sweeps are behind, an input must not overtake an earlier deadline of its element. Moves the late timers of that
@@ -156,20 +144,27 @@ impl Engine {
     /// Processes the first input of a lane, unless it is still blocked.
     pub(super) fn run_held(&mut self, lane: i64, log: &mut Log<'_, '_>, effects: &mut Effects) -> Processed {
         let input = self.backlog.held.first(lane).expect("a scheduled lane has an input");
-        let blocker = match input {
+        let result = match input {
             Held::Command(id) => self.run_held_command(id, log, effects),
-            Held::Timer { timer, ticket, .. } => self.run_held_timer(lane, timer, ticket, log, effects),
+            Held::Timer { timer, ticket, .. } => self
+                .run_held_timer(lane, timer, ticket, log, effects)
+                .map_or(Ok(()), |it| Err(NotRun::Blocked(it))),
         };
-        self.mark_dead_ends(log, effects);
         let processed = self.end_entry(log);
-        match blocker {
-            Some(blocker) => self.backlog.turns.block(Task::Lane(lane), blocker),
-            None => self.backlog.release(lane, input),
+        if let Err(NotRun::Blocked(blocker)) = result {
+            self.backlog.turns.block(Task::Lane(lane), blocker);
+            return Processed::Blocked(Blocked::Steps);
         }
-        processed
+        self.backlog.release(Place::Lane(lane), input);
+        if let Err(NotRun::Refused(refusal)) = result { Processed::Refused(refusal) } else { processed }
     }
 
-    fn run_held_command(&mut self, id: u64, log: &mut Log<'_, '_>, effects: &mut Effects) -> Option<Task> {
+    fn run_held_command(
+        &mut self,
+        id: u64,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+    ) -> Result<(), NotRun> {
         let held = self.backlog.held.command(id).clone();
         let command = held.command();
         self.origin.ticket = held.ticket;
@@ -177,8 +172,11 @@ impl Engine {
             let mut blocker = self.blocker(input, Rank::of_input(held.ticket));
             match (input, blocker) {
                 (Input::Message(_), None) => {
-                    blocker =
-                        self.hold_late_timers(input, &command, self.state.shown_time().at(held.arrived_ms));
+                    blocker = self.hold_late_timers(
+                        input,
+                        &command,
+                        self.state.shown_time().at(held.arrival.at_ms),
+                    );
                 }
                 (Input::Signal(_), Some(Task::Queue(root)))
                     if self.backlog.queue(root).is_some_and(|it| it.is_expensive()) =>
@@ -191,16 +189,15 @@ impl Engine {
                 }
                 _ => {}
             }
-            if blocker.is_some() {
-                return blocker;
+            if let Some(blocker) = blocker {
+                return Err(NotRun::Blocked(blocker));
             }
         }
         // Job activations evaluate nothing, and are large by design.
         if command.request_id >= 0 && command.value_type != ValueType::JobBatch {
             self.preemption.abandons = Abandons::Batch;
         }
-        self.run_input(&command, log, effects);
-        None
+        self.run_input(&command, log, effects).map_err(NotRun::Refused)
     }
 
     fn run_held_timer(
@@ -227,26 +224,9 @@ impl Engine {
             if !self.run_due_command(written, position, log, effects) {
                 self.add_pending(position, log.bytes(written));
             }
+            self.mark_dead_ends(log, effects);
         }
         blocker
-    }
-
-    /// Refuses the commands that have waited too long, before their clients time out.
-    pub(super) fn refuse_timed_out(&mut self, effects: &mut Effects) {
-        while let Some(request_id) = self.backlog.release_timed_out(self.wall_clock_ms) {
-            refuse(request_id, effects);
-        }
-    }
-
-    /// Removes all held inputs, because this replica stops processing. Returns the IDs of the requests, which can be repeated.
-    pub fn take_held_requests(&mut self) -> Vec<i64> {
-        self.backlog.release_timers();
-        std::iter::from_fn(|| self.backlog.release_timed_out(i64::MAX)).collect()
-    }
-
-    /// Whether a request is held. The time is linear in the number of held commands.
-    pub fn holds_request(&self, request_id: i64) -> bool {
-        self.backlog.held.has_request(request_id)
     }
 
     /// The number of due timers that wait for their instances.

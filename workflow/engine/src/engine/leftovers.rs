@@ -68,7 +68,7 @@ impl Engine {
             || self.backlog.turns.waiters(pending.task).next().is_some()
     }
 
-    /// Processes the work from [`Self::next_pending`] in one entry. The result has no records if the work has to wait.
+    /// Processes the work from [`Self::next_pending`] in one entry.
     pub fn process_pending(
         &mut self,
         entry_index: u64,
@@ -81,7 +81,7 @@ impl Engine {
             && let Some(Held::Command(id)) = self.backlog.held.first(lane)
         {
             // A command from another partition has at least its sender's time. Point-in-time recovery relies on that.
-            now_ms = now_ms.max(self.backlog.held.command(id).arrived_ms);
+            now_ms = now_ms.max(self.backlog.held.command(id).arrival.at_ms);
         }
         self.attempt(Some(pending.task), out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);

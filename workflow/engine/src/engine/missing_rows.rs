@@ -6,10 +6,6 @@
 //!
 //! All rows that the entry is likely to need are wanted together (`wanted_rows.rs`).
 
-use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-
-use tidemill_feel::budget::Preempted;
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::query::Query;
 use tidemill_record::{SliceOut, records};
@@ -18,12 +14,12 @@ use super::Engine;
 use super::due::UnprocessedDue;
 use super::wanted_rows::Wanted;
 use crate::backlog::Task;
-use crate::command::Processed;
-use crate::definition::MissingModel;
+use crate::command::{Blocked, Processed};
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::limits::SCOPES_WANTED_BY_QUERY_MAX;
 use crate::state::{State, StateSavepoint};
 use crate::table::{MissingRows, WantedRows};
+use crate::unwind::{Unwound, catch};
 
 /// Everything outside of the current entry that processing it can change.
 pub(super) struct EntrySavepoint {
@@ -38,21 +34,14 @@ pub(super) struct EntrySavepoint {
 }
 
 impl Engine {
-    /// The rows that the last entry has missed. It has to be processed again when they are back.
-    pub fn take_missing(&mut self) -> Vec<WantedRows> {
-        std::mem::take(&mut self.missing)
-    }
-
     /// Reads the state.
     ///
     /// # Errors
     /// These rows have to come back into memory before.
     pub fn look<R>(&self, read: impl FnOnce(&State) -> R) -> Result<R, Vec<WantedRows>> {
-        catch_unwind(AssertUnwindSafe(|| read(&self.state))).map_err(|panic| {
-            match panic.downcast::<MissingRows>() {
-                Ok(missing) => Wanted::new(&self.state, missing.range).into_rows(),
-                Err(panic) => resume_unwind(panic),
-            }
+        catch(|| read(&self.state)).map_err(|unwound| match unwound {
+            Unwound::Rows(missing) => Wanted::new(&self.state, missing.range).into_rows(),
+            other => other.resume(),
         })
     }
 
@@ -65,20 +54,9 @@ impl Engine {
         effects: &mut Effects,
         process: impl FnOnce(&mut Self, &mut SliceOut<'_>, &mut Effects) -> Processed,
     ) -> Processed {
-        assert!(
-            self.missing.is_empty() && self.missing_model.is_none(),
-            "missing rows and models are taken before the next entry"
-        );
         let savepoint = self.entry_savepoint(resumed, effects);
-        let processed = match catch_unwind(AssertUnwindSafe(|| process(self, out, effects))) {
-            Ok(processed) => processed,
-            Err(cause)
-                if cause.is::<MissingRows>() || cause.is::<MissingModel>() || cause.is::<Preempted>() =>
-            {
-                self.abandon(&*cause, &savepoint, out, effects)
-            }
-            Err(panic) => resume_unwind(panic),
-        };
+        let processed = catch(|| process(self, out, effects))
+            .unwrap_or_else(|cause| Processed::Blocked(self.abandon(cause, &savepoint, out, effects)));
         tidemill_base::running_step::replace(0);
         processed
     }
@@ -110,27 +88,32 @@ impl Engine {
         (self.resend_at_ms, self.resend_from) = savepoint.resend;
     }
 
-    /// Rolls the entry back. `cause` is the payload with which it has unwound.
+    /// Rolls the entry back.
     #[cold]
     fn abandon(
         &mut self,
-        cause: &(dyn Any + Send),
+        cause: Unwound,
         savepoint: &EntrySavepoint,
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
-    ) -> Processed {
+    ) -> Blocked {
+        if let Unwound::RowTooLarge | Unwound::Panic(_) = cause {
+            cause.resume();
+        }
         self.roll_back_entry(savepoint, effects);
         self.definitions.remove_since(savepoint.definition_count);
-        self.missing_model = cause.downcast_ref::<MissingModel>().cloned();
-        match (cause.downcast_ref::<MissingRows>(), savepoint.resumed) {
-            _ if self.missing_model.is_some() => {}
-            (Some(missing), resumed) => self.missing = self.rows_for_entry(missing, resumed, out.bytes()),
-            (None, Some(task)) => self.backlog.throttle(task),
-            (None, None) => self.preemption.has_abandoned = true,
-        }
+        let blocked = match cause {
+            Unwound::Rows(missing) => {
+                Blocked::Rows(self.rows_for_entry(&missing, savepoint.resumed, out.bytes()))
+            }
+            Unwound::Model(model) => Blocked::Model(model),
+            _ => {
+                savepoint.resumed.inspect(|task| self.backlog.throttle(*task));
+                Blocked::Preempted
+            }
+        };
         out.truncate(0);
-        let first_position = self.next_position();
-        Processed { record_count: 0, first_position, last_position: first_position - 1, timestamp: 0 }
+        blocked
     }
 
     /// What is missing, and what else the entry is likely to need. `written` are its records so far.
@@ -195,10 +178,9 @@ impl Engine {
     }
 
     /// Adds the rows that due work other than commands is likely to need.
-    pub(super) fn want_more(&mut self, add: impl FnOnce(&mut Wanted<'_>)) {
-        let missing = std::mem::take(&mut self.missing);
-        let mut wanted = Wanted::with(&self.state, missing);
+    pub(super) fn want_more(&self, rows: &mut Vec<WantedRows>, add: impl FnOnce(&mut Wanted<'_>)) {
+        let mut wanted = Wanted::with(&self.state, std::mem::take(rows));
         add(&mut wanted);
-        self.missing = wanted.into_rows();
+        *rows = wanted.into_rows();
     }
 }

@@ -25,6 +25,7 @@ mod snapshot;
 mod spilling;
 mod timer_shares;
 mod transit;
+mod waiting;
 mod wanted_rows;
 
 pub use batch::step_fingerprint;
@@ -40,20 +41,20 @@ use thiserror::Error;
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
 use tidemill_feel::budget::Reading;
-use tidemill_record::frame::{FrameKind, StreamOpenFrame};
+use tidemill_record::frame::{RefusalFrame, StreamOpenFrame};
 use tidemill_record::print::check_value;
 use tidemill_record::{Malformed, RejectionType, SliceOut, ValueType};
 
 use self::counters::Counters;
 use self::preemption::{Abandons, Preemption};
 use crate::awaiting_clients::AwaitingClients;
-use crate::backlog::{Backlog, Origin, Usage};
+use crate::backlog::{Arrival, Backlog, Origin, Place, Usage};
 use crate::behavior::resumption;
 use crate::buffers::Buffers;
-use crate::command::{Command, Processed};
+use crate::command::{Blocked, Command, Entry, Processed};
 use crate::config::{EngineConfig, OnlineConfig};
 use crate::context::FollowUp;
-use crate::definition::{Definitions, MissingModel};
+use crate::definition::Definitions;
 use crate::document_order::DocumentOrder;
 use crate::effects::Effects;
 use crate::input_collections::InputCollectionCache;
@@ -178,10 +179,6 @@ pub struct Engine {
     upkeep_at_ms: i64,
     /// When messages about permits were last sent again, epoch ms. Not stored.
     permits_resent_ms: i64,
-    /// The cold rows that the last entry has missed.
-    missing: Vec<WantedRows>,
-    /// The model that the last entry needed, and did not get.
-    missing_model: Option<MissingModel>,
 }
 
 impl Engine {
@@ -248,17 +245,11 @@ impl Engine {
             growth_at_ms: 0,
             upkeep_at_ms: 0,
             permits_resent_ms: 0,
-            missing: Vec::new(),
-            missing_model: None,
         }
     }
 
     /// Processes a command and its follow-ups in one entry. `entry_index` has to increase with each call. `out` has to
     /// be empty and receives the records. The caller has to hold back `effects` until the entry is committed.
-    ///
-    /// Without a record, the command was held for [`Self::process_pending`],
-    /// was refused, was a dry run, has missed cold rows or a model, or was preempted: see
-    /// [`Self::take_missing`], [`Self::take_missing_model`] and [`Self::take_preempted`].
     pub fn process(
         &mut self,
         entry_index: u64,
@@ -267,37 +258,67 @@ impl Engine {
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
     ) -> Processed {
-        self.attempt(None, out, effects, |engine, out, effects| {
+        self.process_arrived(entry_index, (command, &Arrival::at(now_ms, -1)), now_ms, out, effects)
+    }
+
+    /// Like [`Self::process`], for a command that may have waited.
+    pub fn process_arrived(
+        &mut self,
+        entry_index: u64,
+        (command, arrival): (&Command<'_>, &Arrival),
+        mut now_ms: i64,
+        out: &mut SliceOut<'_>,
+        effects: &mut Effects,
+    ) -> Processed {
+        if command.request_id < 0 {
+            // A command from another partition has at least its sender's time. Point-in-time recovery relies on that.
+            now_ms = now_ms.max(arrival.at_ms);
+        }
+        self.definitions.deployment.clone_from(&arrival.parsed);
+        let processed = self.attempt(None, out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);
             if rewind::is_reset(command.value_type, command.intent) {
                 engine.rewind(now_ms, &mut log);
             }
-            if !engine.holds(command, log.timestamp, effects) {
+            let early = if engine.needs_parsing(command) {
+                Some(Processed::Blocked(Blocked::Parsing))
+            } else if let Some(lane) = engine.lane_if_blocked(command, log.timestamp) {
+                let held =
+                    engine.backlog.hold_command(Place::Lane(lane), command, engine.origin.ticket, arrival);
+                Some(held.map_or_else(Processed::Refused, |()| Processed::Blocked(Blocked::Steps)))
+            } else {
                 if is_recovery(command.value_type, command.intent) {
                     log.next_position += lost_positions(log.next_position, now_ms);
                 }
                 if command.request_id >= 0 {
                     engine.preemption.abandons = Abandons::Batch;
                 }
-                engine.run_input(command, &mut log, effects);
-                engine.mark_dead_ends(&mut log, effects);
-            }
-            engine.end_entry(&log)
-        })
+                engine.run_input(command, &mut log, effects).err().map(Processed::Refused)
+            };
+            let processed = engine.end_entry(&log);
+            early.unwrap_or(processed)
+        });
+        self.definitions.deployment = None;
+        processed
     }
 
     /// Processes a command of a client or of another partition that does not have to wait.
     #[inline]
-    fn run_input(&mut self, command: &Command<'_>, log: &mut Log<'_, '_>, effects: &mut Effects) {
+    fn run_input(
+        &mut self,
+        command: &Command<'_>,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+    ) -> Result<(), RefusalFrame<'static>> {
         if self.state.has_grown()
             && let Some(refusal) = crate::growth::forwarding::refusal(&self.state, &self.config, command)
         {
-            if command.request_id >= 0 {
-                effects.frame(FrameKind::Refusal, &refusal);
-            }
-        } else if !self.state.deferral_heads.is_empty() && self.overtakes_deadline(command, log.timestamp) {
-            held_inputs::refuse(command.request_id, effects);
-        } else if dry_run::is_planned(command) {
+            return Err(refusal);
+        }
+        if !self.state.deferral_heads.is_empty() && self.overtakes_deadline(command, log.timestamp) {
+            return Err(Place::Lane(command.key).refusal(command.request_id));
+        }
+        if dry_run::is_planned(command) {
             self.run_planned(command, log, effects);
         } else if command.value_type != ValueType::ProcessMessageSubscription
             || self.state.deferrals.is_empty()
@@ -305,6 +326,8 @@ impl Engine {
         {
             self.run_client_command(command, log, effects);
         }
+        self.mark_dead_ends(log, effects);
+        Ok(())
     }
 
     /// Writes a client's command and processes its batch.
@@ -395,11 +418,14 @@ impl Engine {
         self.state.end_entry();
         self.plan_resend(self.wall_clock_ms, log.record_count > 0);
         self.note_transit(log.timestamp);
-        Processed {
-            record_count: log.record_count,
-            first_position: before.position + 1,
-            last_position: log.next_position - 1,
-            timestamp: log.timestamp,
+        match log.record_count {
+            0 => Processed::Unchanged,
+            record_count => Processed::Entry(Entry {
+                record_count,
+                first_position: before.position + 1,
+                last_position: log.next_position - 1,
+                timestamp: log.timestamp,
+            }),
         }
     }
 

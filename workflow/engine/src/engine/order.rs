@@ -112,7 +112,7 @@ impl Engine {
     /// Whether there is no work that an input could have to wait for.
     #[inline]
     pub(super) fn is_at_rest(&self) -> bool {
-        self.state.pending.is_empty() && self.backlog.held.is_empty()
+        self.state.pending.is_empty() && !self.backlog.held.has_lanes()
     }
 
     /// The work that an input has to wait for. When that has changed, the input has to ask again.

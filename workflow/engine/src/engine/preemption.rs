@@ -32,8 +32,6 @@ pub(super) struct Preemption {
     pub abandons: Abandons,
     /// The budget's reading and the end of the log when the current batch began.
     batch_start: (Reading, usize),
-    /// Whether a client's command was abandoned because of the limit.
-    pub has_abandoned: bool,
 }
 
 /// The limit of one command.
@@ -49,7 +47,7 @@ pub(super) struct CommandLimit {
 impl Preemption {
     pub fn new() -> Self {
         let batch_start = (Reading::now(), 0);
-        Self { steps_max: None, abandons: Abandons::Nothing, batch_start, has_abandoned: false }
+        Self { steps_max: None, abandons: Abandons::Nothing, batch_start }
     }
 
     /// Begins a batch, and returns the limit of its first command.
@@ -82,11 +80,6 @@ impl Engine {
     /// Limits the cost of each batch in the next entries, in steps. `None` removes the limit.
     pub fn set_preemption(&mut self, steps_max: Option<u64>) {
         self.preemption.steps_max = steps_max;
-    }
-
-    /// Whether the last client's command has exceeded the limit. It has no entry, and has to be processed again.
-    pub fn take_preempted(&mut self) -> bool {
-        std::mem::take(&mut self.preemption.has_abandoned)
     }
 
     /// The steps of evaluation and compilation since the last entry began, even if it was abandoned.

@@ -4,12 +4,12 @@ use tidemill_record::{JobBatchIntent, SliceOut, ValueType};
 
 use super::Engine;
 use crate::behavior::push;
-use crate::command::Processed;
+use crate::command::{Blocked, Processed};
 use crate::context::{CommandHeader, Context};
 use crate::effects::Effects;
 use crate::job_limits;
 use crate::limits::PUSHED_PER_ENTRY_MAX;
-use crate::table::text_hash_wide;
+use crate::table::{WantedRows, text_hash_wide};
 
 impl Engine {
     /// Whether [`Self::push_jobs`] may have jobs to push.
@@ -30,7 +30,7 @@ impl Engine {
         self.streams.defers_pushes = defers;
     }
 
-    /// Pushes activatable jobs of one type in one entry. If the result has no records, nothing has to be appended.
+    /// Pushes activatable jobs of one type in one entry.
     pub fn push_jobs(
         &mut self,
         entry_index: u64,
@@ -38,11 +38,11 @@ impl Engine {
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
     ) -> Processed {
-        let processed = self.attempt(None, out, effects, |engine, out, effects| {
+        let mut processed = self.attempt(None, out, effects, |engine, out, effects| {
             engine.push_in_entry(entry_index, now_ms, out, effects)
         });
-        if !self.missing.is_empty() {
-            self.want_jobs_to_push();
+        if let Processed::Blocked(Blocked::Rows(rows)) = &mut processed {
+            self.want_jobs_to_push(rows);
         }
         processed
     }
@@ -71,11 +71,11 @@ impl Engine {
 
 impl Engine {
     /// Adds the rows that the next jobs need to those that were missing. Jobs that were passed over are looked at again.
-    fn want_jobs_to_push(&mut self) {
+    fn want_jobs_to_push(&mut self, rows: &mut Vec<WantedRows>) {
         let Some(job_type) = self.streams.type_to_push().map(str::to_owned) else { return };
         self.streams.job_returned(&job_type);
         let job_type = text_hash_wide(&job_type);
-        self.want_more(|wanted| {
+        self.want_more(rows, |wanted| {
             if !wanted.add_permitted_jobs(job_type, PUSHED_PER_ENTRY_MAX) {
                 wanted.add_jobs(job_type, i64::MIN, PUSHED_PER_ENTRY_MAX);
             }

@@ -14,8 +14,6 @@ mod present;
 mod waits;
 mod webhooks;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use thiserror::Error;
 use tidemill_record::frame::{QueryAnswerFrame, QueryFrame};
 use tidemill_record::query::response::{AwaitedInstance, Contents, Digest, Json, printed};
@@ -24,11 +22,11 @@ use tidemill_record::value::Value;
 use tidemill_record::{List, json_with_key_texts, message_pack_to_json};
 
 use super::Engine;
-use super::batch::panic_message;
 use crate::definition::MissingModel;
 use crate::expression::camunda;
 use crate::state::{Counter, NumberRow, VariableCollector};
-use crate::table::{MissingRows, WantedRows};
+use crate::table::WantedRows;
+use crate::unwind::{Unwound, catch};
 
 pub use present::{InstanceEvents, event_of_row, instance_of_row};
 
@@ -85,17 +83,13 @@ impl Engine {
     /// [`QueryError`] if reading has panicked, or needs something that is not in memory.
     pub fn query(&self, frame: &QueryFrame<'_>) -> Result<QueryResult, QueryError> {
         // Reading uses only shared borrows. A panic cannot leave a partial change.
-        match catch_unwind(AssertUnwindSafe(|| self.execute_query(frame))) {
+        match catch(|| self.execute_query(frame)) {
             Ok(result) => Ok(result.unwrap_or(QueryResult { found: false, json: String::new(), next: -1 })),
-            Err(panic) => {
-                Err(match (panic.downcast_ref::<MissingRows>(), panic.downcast_ref::<MissingModel>()) {
-                    (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, frame)),
-                    (_, Some(MissingModel { key, failure })) => {
-                        failure.clone().map_or(QueryError::MissingModel(*key), QueryError::Failed)
-                    }
-                    _ => QueryError::Failed(panic_message(panic.as_ref())),
-                })
+            Err(Unwound::Rows(missing)) => Err(QueryError::Missing(self.rows_for_query(&missing, frame))),
+            Err(Unwound::Model(MissingModel { key, failure })) => {
+                Err(failure.map_or(QueryError::MissingModel(key), QueryError::Failed))
             }
+            Err(other) => Err(QueryError::Failed(other.message())),
         }
     }
 

@@ -1,7 +1,5 @@
 //! Replay of the log after a restart and on followers: events change the state, unprocessed commands are stored.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-
 use tidemill_base::ids::PartitionId;
 use tidemill_record::print::check_value;
 use tidemill_record::value::{ProcessInstanceValue, Value};
@@ -13,7 +11,8 @@ use crate::applier::{self, ApplierContext, element_event};
 use crate::definition::MissingModel;
 use crate::positions::is_recovery;
 use crate::state::ShownTime;
-use crate::table::{MissingRows, Registry};
+use crate::table::Registry;
+use crate::unwind::{Unwound, catch};
 
 impl Engine {
     /// Applies an entry. Events change the state. Unprocessed commands are stored as pending.
@@ -23,21 +22,20 @@ impl Engine {
     /// [`ApplyError::Missing`] and [`ApplyError::MissingModel`].
     pub fn apply(&mut self, entry_index: u64, bytes: &[u8]) -> Result<(), ApplyError> {
         let savepoint = self.state.savepoint();
-        let panic = match catch_unwind(AssertUnwindSafe(|| self.apply_entry(entry_index, bytes))) {
+        let unwound = match catch(|| self.apply_entry(entry_index, bytes)) {
             Ok(result) => return result,
-            Err(panic) if panic.is::<MissingRows>() || panic.is::<MissingModel>() => panic,
-            Err(panic) => resume_unwind(panic),
+            Err(unwound) => unwound,
         };
         self.state.return_to(savepoint);
         // The start of the entry is removed too, because a snapshot may be taken before the next attempt.
         self.state.undo_after(entry_index - 1);
         self.counters = None;
-        Err(match panic.downcast_ref::<MissingRows>() {
-            Some(missing) => ApplyError::Missing(self.rows_for_replay(missing, bytes)),
-            None => {
-                let MissingModel { key, failure } = *panic.downcast().expect("checked above");
+        Err(match unwound {
+            Unwound::Rows(missing) => ApplyError::Missing(self.rows_for_replay(&missing, bytes)),
+            Unwound::Model(MissingModel { key, failure }) => {
                 failure.map_or(ApplyError::MissingModel(key), ApplyError::UnreadableModel)
             }
+            other => other.resume(),
         })
     }
 

@@ -1,7 +1,7 @@
 //! What writes rows of instances that wait to the disk, takes them out of memory, and gives them back.
 //!
 //! ```text
-//! search ─▶ begin_segment ─▶ the owner writes ─▶ freeze        thaw ◀─ the owner reads ◀─ place_of ◀─ take_missing
+//! search ─▶ begin_segment ─▶ the owner writes ─▶ freeze        thaw ◀─ the owner reads ◀─ place_of ◀─ Blocked::Rows
 //! ```
 
 use std::collections::BTreeMap;

@@ -18,7 +18,7 @@ use tidemill_record::{
 use super::decode;
 use crate::behavior::start_events::VersionChange;
 use crate::behavior::{distribute, start_events};
-use crate::context::{Context, Outcome, Rejected};
+use crate::context::{Context, Outcome, Rejected, Rejection};
 use crate::deployment::{DeploymentError, checksum, is_deployed, metadata, plan, read_all, webhooks};
 use crate::state::State;
 
@@ -83,7 +83,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let mut encoded = context.buffers.take();
         decided.put(&mut encoded);
         let rejection = (RejectionType::InvalidArgument, &*error.recorded);
-        let outcome = context.reject_as(rejection, (rejection.0, &error.answered), &encoded);
+        let outcome =
+            context.reject_as(rejection, Rejection::new(rejection.0, &*error.answered).frame(), &encoded);
         context.buffers.give(encoded);
         return outcome;
     }

@@ -5,7 +5,7 @@ use tidemill_record::{ErrorType, RejectionType};
 
 use crate::behavior::{ad_hoc, condition_triggers, incidents, listeners, push, task_listeners, timers};
 use crate::bpmn;
-use crate::context::{Context, Outcome};
+use crate::context::{Context, Outcome, Rejection};
 use crate::instance::Instance;
 use crate::state::{ElementRow, ElementState};
 
@@ -31,7 +31,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
              Please update the job retries and retry resolving the incident"
         );
         let recorded = (RejectionType::InvalidState, &*reason);
-        return context.reject_as(recorded, (RejectionType::NotFound, &reason), body);
+        let response = Rejection { job_key, ..Rejection::new(RejectionType::NotFound, &reason) };
+        return context.reject_as(recorded, response.frame(), body);
     }
     let keeps_listeners = job_key < 0 && !listeners::has_failed_expression(context, element_instance_key);
     let written = incidents::resolved(context, key, keeps_listeners);

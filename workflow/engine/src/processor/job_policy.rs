@@ -14,7 +14,7 @@ use tidemill_record::{Intent, JobPolicyIntent, ListBuffer, RejectionType, ValueT
 use super::cluster_change::catalog_error;
 use super::{Processor, decode};
 use crate::behavior::distribute;
-use crate::context::{Context, Outcome, Rejected};
+use crate::context::{Context, Outcome, Rejected, Rejection};
 use crate::growth::coordinator::ranges_of;
 use crate::job_limits::lenders::{self, Plan};
 use crate::job_limits::migration::has_earlier_limits;
@@ -56,7 +56,7 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             let subject = if is_named { "job limit" } else { "policy of job type" };
             let details = format!("Expected to change the {subject} '{job_type:.100}', but {but}");
             let recorded = (rejection, "Expected to change a job policy, but could not");
-            return context.reject_as(recorded, (rejection, &details), &[]);
+            return context.reject_as(recorded, Rejection::new(rejection, &*details).frame(), &[]);
         }
     };
     let roll_back = |but: &str| {

@@ -62,8 +62,8 @@ fn create_instance(
             task: None,
             replaced: starter_variable.as_slice(),
         };
-        if let Err((kind, reason)) = input.check(context) {
-            context.reject(kind, &reason, body)?;
+        if let Err(rejection) = input.check(context) {
+            context.reject_with(&rejection, body)?;
         }
     }
     // The client cannot forge this variable, because it is replaced.

@@ -26,8 +26,8 @@ fn set_assignee(context: &mut Context<'_, '_, '_>, verb: &str, overrides: bool, 
                 format!("Expected to claim user task with key '{key}', but it has already been assigned");
             return context.reject(RejectionType::InvalidState, &reason, body);
         }
-        if let Err((kind, reason)) = task_exclusions::check(context, instance, task, &[value.assignee]) {
-            return context.reject(kind, &reason, body);
+        if let Err(rejection) = task_exclusions::check(context, instance, task, &[value.assignee]) {
+            return context.reject_with(&rejection, body);
         }
         let assigned =
             UserTaskValue { assignee: value.assignee, action: user_task::action(&value, verb), ..*task };

@@ -21,7 +21,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         };
         let result = match task_completion::evaluate(context, instance, &requested) {
             Ok(result) => result,
-            Err((kind, reason)) => return context.reject(kind, &reason, body),
+            Err(rejection) => return context.reject_with(&rejection, body),
         };
         let variables = result.as_deref().map_or(value.variables, Document);
         let completed = UserTaskValue { variables, ..requested };

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use tidemill_engine::table::Registry;
-use tidemill_engine::{Command, Effect, Effects, Engine, EngineConfig, Processed};
+use tidemill_engine::{Blocked, Command, Effect, Effects, Engine, EngineConfig, Processed};
 use tidemill_record::frame::{AnswerFrame, FrameKind, PushFrame, RefusalFrame};
 use tidemill_record::json_reader::put_json_value;
 use tidemill_record::print::print_record;
@@ -195,7 +195,7 @@ impl Harness {
     /// Processes a command without its leftover commands. Returns the number of records.
     pub fn command_only(&mut self, value_type: &str, intent: &str, key: i64, value: &Value) -> usize {
         let (value_type, intent, bytes) = encoded(value_type, intent, value);
-        self.raw_command_only(value_type, intent, key, bytes).record_count as usize
+        self.raw_command_only(value_type, intent, key, bytes).record_count() as usize
     }
 
     /// Processes a command from another partition without its leftover commands.
@@ -205,7 +205,7 @@ impl Harness {
         self.run(Cause::Command(TestCommand { value_type, intent, key, request_id, value: value.to_vec() }));
     }
 
-    fn raw_command_only(
+    pub fn raw_command_only(
         &mut self,
         value_type: ValueType,
         intent: Intent,
@@ -238,9 +238,13 @@ impl Harness {
         self.records[first..].to_vec()
     }
 
+    pub fn holds_last_request(&self) -> bool {
+        self.engine.held_requests().any(|id| id == self.request_id)
+    }
+
     /// Processes pending work until the last request is no longer held.
     pub fn finish_request(&mut self) {
-        while self.engine.holds_request(self.request_id) {
+        while self.holds_last_request() {
             self.run(Cause::Pending);
         }
     }
@@ -279,28 +283,32 @@ impl Harness {
         let index = self.entry_index + 1;
         let (processed, bytes) = loop {
             let written = BUFFER.with_borrow_mut(|buffer| self.attempt(&cause, index, buffer));
-            let missing = self.engine.take_missing();
-            if missing.is_empty() {
-                break written;
-            }
+            let Processed::Blocked(Blocked::Rows(missing)) = &written.0 else { break written };
             assert!(
                 written.1.is_empty() && self.effects.is_empty(),
                 "an entry is processed whole or not at all"
             );
-            self.cold_file.as_mut().expect("rows are cold").thaw(&mut self.engine, &missing);
+            self.cold_file.as_mut().expect("rows are cold").thaw(&mut self.engine, missing);
         };
         if let Some(file) = self.cold_file.as_mut().filter(|_| !bytes.is_empty()) {
             // Only rows of entries that are committed may leave memory.
             self.engine.release(index);
             file.freeze(&mut self.engine);
         }
-        assert_eq!(processed.record_count == 0, bytes.is_empty(), "no record, no bytes");
-        if bytes.is_empty() {
-            self.engine.undo_after(self.entry_index);
-        } else {
+        assert_eq!(processed.record_count() == 0, bytes.is_empty(), "no record, no bytes");
+        let refusal = if let Processed::Refused(refusal) = processed { Some(refusal) } else { None };
+        let timed_out = std::iter::from_fn(|| {
+            matches!(cause, Cause::Due).then(|| self.engine.take_timed_out(self.now_ms))?
+        });
+        self.redirects.extend(
+            refusal.into_iter().chain(timed_out).filter(|it| it.request_id >= 0).map(|it| it.moved_to),
+        );
+        if let Processed::Entry(entry) = processed {
             self.entry_index = index;
-            self.add_records(&bytes, processed);
+            self.add_records(&bytes, entry);
             self.log.push(Entry { index, now_ms: self.now_ms, cause, bytes });
+        } else {
+            self.engine.undo_after(self.entry_index);
         }
         self.add_effects();
         // The check reads all rows, so large states are sampled.
@@ -354,7 +362,7 @@ impl Harness {
         }
     }
 
-    fn add_records(&mut self, bytes: &[u8], processed: Processed) {
+    fn add_records(&mut self, bytes: &[u8], processed: tidemill_engine::Entry) {
         let mut position = processed.first_position + processed.skipped_positions();
         for record in records(bytes) {
             let record = record.expect("a record that the engine wrote");

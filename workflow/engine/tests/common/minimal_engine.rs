@@ -63,7 +63,7 @@ impl MinimalEngine {
             }
             None => self.engine.process_due(index, now_ms, &mut out, &mut self.effects),
         };
-        self.record_count += u64::from(processed.record_count);
+        self.record_count += u64::from(processed.record_count());
         self.byte_count += out.bytes().len() as u64;
         for effect in self.effects.iter() {
             if let Effect::Frame(FrameKind::Push, bytes) = effect {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Content, DATA_CHANGED, Entry, PATH_LENGTH_MAX, Step, Submission};
+use super::{Content, Entry, PATH_LENGTH_MAX, Step, Submission};
 use crate::Document;
 use crate::message_pack::{
     EMPTY_DOCUMENT, NIL, Reader, Token, items, put_array_header, put_map_header, put_text,
@@ -12,7 +12,7 @@ use crate::message_pack::{
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MergeError {
     /// A value differs from the one that was shown.
-    #[error("{DATA_CHANGED}: '{0}'")]
+    #[error("A value has changed since the form was loaded: '{0}'")]
     Changed(String),
     /// An index has no row.
     #[error("The field '{0}' refers to a row that does not exist, or keeps a row twice")]

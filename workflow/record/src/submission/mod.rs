@@ -18,15 +18,6 @@ pub use merge::{MergeError, is_same_value};
 /// The number of steps in a path.
 pub const PATH_LENGTH_MAX: usize = 64;
 
-/// The start of the rejection for a value that is no longer as it was shown. Gateways derive their reasons from these texts.
-pub const DATA_CHANGED: &str = "A value has changed since the form was loaded";
-/// The start of the rejection for a value that breaks a rule of the form.
-pub const RULE_VIOLATED: &str = "The form does not accept this input";
-/// The start of the rejection for a user whom a task excludes.
-pub const USER_EXCLUDED: &str = "The task excludes this user";
-/// The end of the rejection for a start whose idempotency key belongs to other input.
-pub const KEY_REUSED: &str = "was already used for a different request or by another user";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step<'a> {
     Member(&'a str),

@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::Method;
 use serde_json::{Map, Value};
-use tidemill_record::submission::KEY_REUSED;
+use tidemill_record::RejectionCause;
 
 use super::endpoint::Endpoint;
 use super::request::Parsed;
@@ -70,7 +70,8 @@ pub async fn post(
     }
     match endpoint.context.broker.json_with_headers(Method::POST, path, &headers, Some(command)).await {
         Err(error)
-            if error.detail.ends_with(KEY_REUSED) && idempotency.is_some_and(|it| it.is_message_id) =>
+            if error.reason == RejectionCause::IdempotencyKeyReused.name()
+                && idempotency.is_some_and(|it| it.is_message_id) =>
         {
             Ok(Map::new())
         }

@@ -6,14 +6,13 @@
 //! signals arrive at the first partition of their topic.
 
 use tidemill_record::frame::{AnswerFrame, FrameKind};
-use tidemill_record::submission::KEY_REUSED;
 use tidemill_record::value::{
     ConditionalEvaluationValue, IdempotencyValue, IdempotentRequest, MessageCorrelationValue, MessageValue,
     SignalValue, Value,
 };
 use tidemill_record::{AwaitedOutcome, Document, IdempotencyKeyIntent, RejectionType, ValueType};
 
-use super::{VALID, VALUE_TYPE, document_hash, find, mix, next_owner, redirect, rejected, write_key};
+use super::{VALID, VALUE_TYPE, document_hash, find, mix, next_owner, redirect, write_key};
 use crate::behavior::correlation_clients;
 use crate::context::{Context, Rejected};
 use crate::state::{SlotLocation, texts_hash};
@@ -115,8 +114,7 @@ fn repeat(
     fingerprint: i64,
 ) -> Result<(), Rejected> {
     if first.fingerprint != fingerprint {
-        let reason = format!("Expected a new request or a repetition, but its idempotency key {KEY_REUSED}");
-        return Err(rejected(context.reject(RejectionType::InvalidArgument, &reason, &[])));
+        return Err(super::reject_reused(context, "a new request or a repetition", "idempotency key"));
     }
     let repeated = IdempotencyValue { event_key: first.event_key, ..IdempotencyValue::default() };
     context.event(-1, VALUE_TYPE, IdempotencyKeyIntent::Repeated, &repeated);

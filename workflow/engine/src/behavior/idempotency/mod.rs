@@ -15,16 +15,15 @@ pub mod events;
 
 use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::message_pack::{Reader, Token};
-use tidemill_record::submission::KEY_REUSED;
 use tidemill_record::value::{IdempotencyValue, ProcessInstanceCreationValue, Value};
 use tidemill_record::{
-    AwaitedOutcome, Document, IdempotencyKeyIntent, List, ProcessInstanceCreationIntent, RejectionType,
-    TopicStage, ValueType, slots,
+    AwaitedOutcome, Document, IdempotencyKeyIntent, List, ProcessInstanceCreationIntent, RejectionCause,
+    RejectionType, TopicStage, ValueType, slots,
 };
 
 use super::{partitions, results};
 use crate::config::EngineConfig;
-use crate::context::{Context, Outcome, Rejected};
+use crate::context::{Context, Outcome, Rejected, Rejection};
 use crate::definition::Definition;
 use crate::limits::{IDEMPOTENCY_EXPIRY_DELAY_MS, IDEMPOTENCY_KEYS_EXPIRED_MAX, IDEMPOTENT_RESULT_BYTES_MAX};
 use crate::state::{State, texts_hash};
@@ -121,6 +120,16 @@ fn is_awaited(context: &Context<'_, '_, '_>) -> bool {
     context.header.intent == ProcessInstanceCreationIntent::CreateWithAwaitingResult.into()
 }
 
+/// Rejects a request whose idempotency key or message ID belongs to other input.
+fn reject_reused(context: &mut Context<'_, '_, '_>, expected: &str, what: &str) -> Rejected {
+    let reason = format!(
+        "Expected {expected}, but its {what} was already used for a different request or by another user"
+    );
+    let rejection =
+        Rejection::new(RejectionType::InvalidArgument, reason).because(RejectionCause::IdempotencyKeyReused);
+    rejected(context.reject_with(&rejection, &[]))
+}
+
 fn rejected(outcome: Outcome) -> Rejected {
     outcome.expect_err("a rejection was written")
 }
@@ -167,8 +176,7 @@ fn repeat(
     let IdempotencyValue { process_instance_key, process_definition_key, version, outcome, result, .. } =
         *first;
     if first.fingerprint != fingerprint {
-        let reason = format!("Expected to create an instance, but its {what} {KEY_REUSED}");
-        return Err(rejected(context.reject(RejectionType::InvalidArgument, &reason, &[])));
+        return Err(reject_reused(context, "to create an instance", what));
     }
     if process_instance_key < 0 {
         return Err(redirect(context, first.partition_id));

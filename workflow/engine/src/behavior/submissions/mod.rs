@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 
 use tidemill_feel::budget;
 use tidemill_record::message_pack::{NIL, put_map_header, put_text};
-use tidemill_record::submission::{MergeError, RULE_VIOLATED, Submission};
-use tidemill_record::{Document, RejectionType};
+use tidemill_record::submission::{MergeError, Submission};
+use tidemill_record::{Document, RejectionCause, RejectionType};
 
 use super::multi_instance;
-use crate::context::Context;
+use crate::context::{Context, Rejection};
 use crate::expression;
 use crate::instance::Instance;
 use crate::state::State;
@@ -23,13 +23,10 @@ use rules::Checker;
 /// A variable with this name would hide the cluster variables from expressions.
 const RESERVED_NAME: &str = "camunda";
 
-/// The type and the reason of a rejection.
-pub type Rejection = (RejectionType, String);
-
 fn within_budget(work: impl FnOnce() -> Result<Vec<u8>, Rejection>) -> Result<Vec<u8>, Rejection> {
     budget::limited(work).unwrap_or_else(|limit| {
         let reason = format!("Expected to set the submitted variables, but they are too large to compare with the form: {limit}");
-        Err((RejectionType::InvalidArgument, reason))
+        Err(Rejection::new(RejectionType::InvalidArgument, reason))
     })
 }
 
@@ -37,8 +34,8 @@ fn within_budget(work: impl FnOnce() -> Result<Vec<u8>, Rejection>) -> Result<Ve
 pub fn merge(state: &State, scope_key: i64, submission: Document<'_>) -> Result<Vec<u8>, Rejection> {
     within_budget(|| {
         budget::charge(8 * submission.0.len());
-        let submission =
-            Submission::parse(submission).map_err(|error| (RejectionType::InvalidArgument, error.0))?;
+        let submission = Submission::parse(submission)
+            .map_err(|error| Rejection::new(RejectionType::InvalidArgument, error.0))?;
         let rows = Vec::from_iter(
             submission
                 .variable_names()
@@ -53,8 +50,9 @@ pub fn merge(state: &State, scope_key: i64, submission: Document<'_>) -> Result<
         let merged = submission
             .merge(values.iter().map(|(name, value)| (*name, &**value)).collect(), budget::allocate);
         merged.map_err(|error| match error {
-            MergeError::Changed(_) => (RejectionType::InvalidState, error.to_string()),
-            MergeError::NoSuchRow(_) => (RejectionType::InvalidArgument, error.to_string()),
+            MergeError::Changed(_) => Rejection::new(RejectionType::InvalidState, error.to_string())
+                .because(RejectionCause::FormDataChanged),
+            MergeError::NoSuchRow(_) => Rejection::new(RejectionType::InvalidArgument, error.to_string()),
         })
     })
 }
@@ -98,10 +96,16 @@ impl LimitedInput<'_> {
                     _ => "only the editable fields of the form can be set",
                 };
                 let problem = format!("the caller may not change '{name:.100}': {rule}");
-                (RejectionType::Forbidden, format!("Expected to set the submitted variables, but {problem}"))
+                Rejection::new(
+                    RejectionType::Forbidden,
+                    format!("Expected to set the submitted variables, but {problem}"),
+                )
             })?;
-            self.validate(state, &form, &mut checker)
-                .map_err(|problem| (RejectionType::InvalidArgument, format!("{RULE_VIOLATED}: {problem}")))?;
+            self.validate(state, &form, &mut checker).map_err(|problem| {
+                let reason = format!("The form does not accept this input: {problem}");
+                Rejection::new(RejectionType::InvalidArgument, reason)
+                    .because(RejectionCause::FormRuleViolated)
+            })?;
             Ok(accepted)
         })
     }

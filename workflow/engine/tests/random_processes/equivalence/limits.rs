@@ -93,7 +93,7 @@ impl ShrunkLimits {
         self.run_until(run, |run| {
             let home = &run.partitions()[0];
             responses(run) == expected
-                && !home.engine.holds_request(home.last_request())
+                && !home.holds_last_request()
                 && run.delivered_count >= delivered_count
                 && run
                     .observer
