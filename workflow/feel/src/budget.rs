@@ -45,6 +45,14 @@ pub enum Exceeded {
     /// The range of the numbers in variables.
     #[error("A number is too large for a variable, whose limit is about 1.8e308")]
     Magnitude,
+    /// The range of 64-bit floats.
+    #[error(
+        "A number is out of range for a floating-point operation, whose limits are about 5e-324 and 1.8e308"
+    )]
+    Float,
+    /// The range of dates or durations.
+    #[error("A date or a duration is out of range")]
+    Time,
     /// [`STRING_BYTES_MAX`].
     #[error("A string is longer than {} MiB", STRING_BYTES_MAX >> 20)]
     Text,
@@ -287,6 +295,15 @@ pub(crate) fn exceed(limit: Exceeded) {
     if METER.with(|meter| meter.granted.get().is_some()) {
         resume_unwind(Box::new(limit));
     }
+}
+
+/// Passes on the result of an operation that has none only past a limit. Within [`limited`], that abandons the work.
+#[inline]
+pub(crate) fn within<T>(result: Option<T>, limit: Exceeded) -> Option<T> {
+    if result.is_none() {
+        exceed(limit);
+    }
+    result
 }
 
 /// Whether an amount is above its maximum. Within [`limited`], that abandons the work.

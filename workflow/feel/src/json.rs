@@ -125,10 +125,11 @@ impl Reader<'_> {
         if point_ends || (is_root && rest.starts_with(|c: char| !c.is_ascii_whitespace())) {
             return None;
         }
-        let number = Decimal::parse(text)?;
+        let number = Decimal::parse_within_limits(text)?;
         self.rest = rest;
         if text.contains(['.', 'e', 'E']) {
-            return Decimal::from_f64(number.to_f64()).map(Value::Number);
+            return budget::within(Decimal::from_f64(number.to_f64()), budget::Exceeded::Float)
+                .map(Value::Number);
         }
         Some(Value::Number(number))
     }

@@ -162,8 +162,13 @@ fn patterns_are_bounded() {
 fn numbers_and_strings_are_bounded() {
     check("1e900000000 + 1", "NUMBER");
     check("9.999999 ** 999999999", "N");
-    check("round up(5.5, 2000000000)", "NULL");
-    for source in ["1e900000000 ** 3", "product(1e900000000, 1e900000000, 1e900000000)"] {
+    for source in [
+        "round up(5.5, 2000000000)",
+        "decimal(1 / 3, 20000)",
+        "number(\"1e9999999999\")",
+        "1e900000000 ** 3",
+        "product(1e900000000, 1e900000000, 1e900000000)",
+    ] {
         check(source, "failure: A number has more than");
     }
     check("1 / 0", "NULL");
@@ -184,6 +189,44 @@ fn numbers_and_strings_are_bounded() {
         format!("from json(\"{}\")", "[".repeat(100_000)),
         "failure: A value that is compared or converted",
     );
+}
+
+#[test]
+fn only_an_undefined_result_is_null() {
+    for source in [
+        r#"duration("P1D") * 10 ** 30"#,
+        r#"duration("P1Y") / 10 ** -30"#,
+        r#"date("2027-01-01") + duration("P999999999Y")"#,
+        r#"date and time("2027-01-01T00:00:00Z") - duration("P99999999999999D")"#,
+        r#"duration("P2000000000Y") + duration("P2000000000Y")"#,
+        r#"duration("P99999999999999999999D")"#,
+    ] {
+        check(source, "failure: A date or a duration is out of range");
+    }
+    for source in [
+        "exp(1000)",
+        "10 ** 400.5",
+        "sqrt(10 ** 400)",
+        "log(10 ** -400)",
+        "stddev(10 ** 200, 3 * 10 ** 200)",
+        r#"from json("1e999")"#,
+    ] {
+        check(source, "failure: A number is out of range");
+    }
+    for source in [
+        "log(0)",
+        "log(-1)",
+        "0 ** -0.5",
+        "(-8) ** 0.5",
+        r#"duration("P1D") / 0"#,
+        r#"duration("P1D") + duration("P1Y")"#,
+        r#"duration("1D")"#,
+        r#"number("1e")"#,
+        r#"from json("1e")"#,
+        r#"decimal(1.55, 1, "UNNECESSARY")"#,
+    ] {
+        check(source, "NULL");
+    }
 }
 
 #[test]

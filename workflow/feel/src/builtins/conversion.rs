@@ -78,11 +78,7 @@ fn parse<'a>(from: &str, grouping: Option<&str>, decimal: Option<&str>) -> Built
     if let Some(decimal) = decimal {
         text = text.replace(decimal, ".");
     }
-    if text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.".contains(&byte)) {
-        let digits = text.bytes().filter(u8::is_ascii_digit).count();
-        budget::exceeds(digits as u64, crate::limits::DECIMAL_DIGITS_MAX, budget::Exceeded::Digits);
-    }
-    match Decimal::parse(&text) {
+    match Decimal::parse_within_limits(&text) {
         Some(number) => Ok(Value::Number(number)),
         None => fail(format!("Can't parse '{text}' as a number")),
     }

@@ -127,6 +127,7 @@ fn combine<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinR
 }
 
 fn out_of_range() -> String {
+    crate::budget::exceed(crate::budget::Exceeded::Time);
     "the result is out of range".to_string()
 }
 
@@ -190,9 +191,19 @@ fn nanos_of(second: &Decimal) -> i64 {
 fn duration<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinResult<'a> {
     match arguments {
         [Value::String(from)] => {
-            let value = parse_years_months(from)
-                .map(Temporal::YearsMonths)
-                .or_else(|| parse_days_time(from).map(Temporal::DaysTime));
+            let parse = |text: &str| {
+                parse_years_months(text)
+                    .map(Temporal::YearsMonths)
+                    .or_else(|| parse_days_time(text).map(Temporal::DaysTime))
+            };
+            let value = parse(from);
+            let with_single_digits = || {
+                let runs = from.as_bytes().chunk_by(|a, b| a.is_ascii_digit() && b.is_ascii_digit());
+                String::from_iter(runs.map(|run| char::from(run[0])))
+            };
+            if value.is_none() && parse(&with_single_digits()).is_some() {
+                return fail(out_of_range());
+            }
             temporal(value, || format!("Failed to parse duration from '{}'", &**from))
         }
         _ => Err(BuiltinError::IllegalArguments),

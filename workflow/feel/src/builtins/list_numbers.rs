@@ -100,7 +100,7 @@ fn stddev<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinRe
         sum.add(&distance.power(2)?)
     })?;
     let variance = deviation.divide(&Decimal::from(numbers.len() - 1))?;
-    Ok(Decimal::from_f64(variance.to_f64().sqrt()).map_or(Value::Null, Value::Number))
+    Ok(variance.by_float(f64::sqrt).map_or(Value::Null, Value::Number))
 }
 
 /// The most frequent numbers, sorted.

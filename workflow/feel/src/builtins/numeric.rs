@@ -1,7 +1,7 @@
 //! Functions on numbers.
 
 use super::{BuiltinError, BuiltinResult, Cost, Table, fail, fixed};
-use crate::decimal::{Decimal, Rounding};
+use crate::decimal::{Decimal, DecimalOverflow, Rounding};
 use crate::eval::Interpreter;
 use crate::temporal::{DaysTimeDuration, Temporal};
 use crate::value::Value;
@@ -39,7 +39,7 @@ fn round<'a>(arguments: &[Value<'a>], mode: Rounding) -> BuiltinResult<'a> {
         _ => return Err(BuiltinError::IllegalArguments),
     };
     let Value::Number(number) = &arguments[0] else { return Err(BuiltinError::IllegalArguments) };
-    match number.with_scale(scale, mode) {
+    match number.with_scale(scale, mode).inspect_err(DecimalOverflow::end_evaluation) {
         Ok(rounded) => Ok(Value::Number(rounded)),
         Err(_) => {
             fail(format!("Failed to apply rounding mode '{mode:?}': rounding is necessary or out of range"))
@@ -109,10 +109,10 @@ fn modulo<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinRe
     }
 }
 
-/// Applies a function on 64-bit floats. Fails if the result is infinite or not a number.
+/// Applies a function on 64-bit floats. Fails if it is undefined for the argument.
 fn by_double<'a>(arguments: &[Value<'a>], function: fn(f64) -> f64) -> BuiltinResult<'a> {
     let [Value::Number(number)] = arguments else { return Err(BuiltinError::IllegalArguments) };
-    match Decimal::from_f64(function(number.to_f64())) {
+    match number.by_float(function) {
         Some(result) => Ok(Value::Number(result)),
         None => fail(format!("there is no result for '{number}'")),
     }

@@ -2,7 +2,7 @@
 
 use super::big::charge_for;
 use super::{Decimal, Representation};
-use crate::budget;
+use crate::budget::{self, Exceeded};
 
 /// The cost of a conversion that goes through text, units of work.
 const CONVERSION_COST: usize = 250;
@@ -22,6 +22,19 @@ impl Decimal {
         budget::charge(2 * CONVERSION_COST);
         charge_for(3 * big.mantissa.bits());
         format!("{}e{}", big.mantissa, -i64::from(big.scale)).parse().unwrap_or(f64::NAN)
+    }
+
+    /// Applies a function on 64-bit floats. `None` means that it is undefined for this number. An argument or a result that
+    /// is out of range ends the evaluation.
+    pub(crate) fn by_float(&self, function: impl FnOnce(f64) -> f64) -> Option<Decimal> {
+        let argument = self.to_f64();
+        let fits = argument.is_finite() && (argument != 0.0 || self.is_zero());
+        let result = function(budget::within(fits.then_some(argument), Exceeded::Float)?);
+        // Only zero is a pole of these functions.
+        if result.is_infinite() && argument != 0.0 {
+            budget::exceed(Exceeded::Float);
+        }
+        Decimal::from_f64(result)
     }
 
     /// The shortest decimal that converts back to `value`, with the scale of Java's `Double.toString`, which prints at

@@ -10,6 +10,15 @@ use std::fmt;
 impl Decimal {
     /// Parses `[+-] digits [. digits] [e [+-] digits]`. Digits on one side of the point suffice.
     pub fn parse(text: &str) -> Option<Decimal> {
+        Self::try_parse(text).ok()
+    }
+
+    /// Like [`Self::parse`], but a number past the limits ends the evaluation.
+    pub(crate) fn parse_within_limits(text: &str) -> Option<Decimal> {
+        Self::try_parse(text).inspect_err(DecimalOverflow::end_evaluation).ok()
+    }
+
+    fn try_parse(text: &str) -> Result<Decimal, DecimalOverflow> {
         budget::charge(40 + 4 * text.len());
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
         let negative = text.starts_with('-');
@@ -20,25 +29,28 @@ impl Decimal {
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits = whole.len() + fraction.len();
         let all_digits = whole.bytes().chain(fraction.bytes()).all(|b| b.is_ascii_digit());
-        if digits == 0 || !all_digits || digits as u64 > DECIMAL_DIGITS_MAX {
-            return None;
+        if digits == 0 || !all_digits {
+            return Err(DecimalOverflow::Undefined);
         }
-        let scale = checked_scale(fraction.len() as i64 - exponent).ok()?;
+        if digits as u64 > DECIMAL_DIGITS_MAX {
+            return Err(DecimalOverflow::Limit);
+        }
+        let scale = checked_scale(fraction.len() as i64 - exponent)?;
         if digits <= PRECISION as usize {
             let fold = |value: i128, byte: u8| value * 10 + i128::from(byte - b'0');
             let mantissa = whole.bytes().chain(fraction.bytes()).fold(0, fold);
-            return Some(Decimal::small(if negative { -mantissa } else { mantissa }, scale));
+            return Ok(Decimal::small(if negative { -mantissa } else { mantissa }, scale));
         }
-        parse_long(whole, fraction, negative, scale).ok()
+        parse_long(whole, fraction, negative, scale)
     }
 }
 
-fn parse_exponent(text: &str) -> Option<i64> {
+fn parse_exponent(text: &str) -> Result<i64, DecimalOverflow> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
+        return Err(DecimalOverflow::Undefined);
     }
-    text.strip_prefix('+').unwrap_or(text).parse::<i32>().ok().map(i64::from)
+    text.parse::<i32>().map(i64::from).map_err(|_| DecimalOverflow::Limit)
 }
 
 fn parse_long(whole: &str, fraction: &str, negative: bool, scale: i32) -> Result<Decimal, DecimalOverflow> {

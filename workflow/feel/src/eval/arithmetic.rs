@@ -63,7 +63,7 @@ impl<'a> Interpreter<'a, '_> {
         let result = if y.is_whole() {
             x.power(y.to_i32_saturating()).inspect_err(DecimalOverflow::end_evaluation).ok()
         } else {
-            Decimal::from_f64(x.to_f64().powf(y.to_f64()))
+            x.by_float(|base| base.powf(y.to_f64()))
         };
         self.or_invalid(result.map(Value::Number), || {
             format!("Can't raise '{}' to the power of '{}'", shown(&left), shown(&right))

@@ -1,14 +1,21 @@
-//! Arithmetic on temporal values. `None` means that the operation is undefined or its result is out of range.
+//! Arithmetic on temporal values. `None` means that the operation is undefined. A result out of range ends the evaluation.
 
-use crate::decimal::{Decimal, Rounding};
+use crate::budget::{self, Exceeded};
+use crate::decimal::{Decimal, DecimalOverflow, Rounding};
 use crate::temporal::{
     Date, DaysTimeDuration, LocalDateTime, LocalTime, Temporal, YearsMonthsDuration, Zone, ZonedDateTime,
 };
 
+fn in_range<T>(result: Option<T>) -> Option<T> {
+    budget::within(result, Exceeded::Time)
+}
+
 pub(super) fn add(left: Temporal, right: Temporal) -> Option<Temporal> {
     match (left, right) {
-        (Temporal::DaysTime(x), Temporal::DaysTime(y)) => x.plus(y).map(Temporal::DaysTime),
-        (Temporal::YearsMonths(x), Temporal::YearsMonths(y)) => x.plus(y).map(Temporal::YearsMonths),
+        (Temporal::DaysTime(x), Temporal::DaysTime(y)) => in_range(x.plus(y)).map(Temporal::DaysTime),
+        (Temporal::YearsMonths(x), Temporal::YearsMonths(y)) => {
+            in_range(x.plus(y)).map(Temporal::YearsMonths)
+        }
         (point, Temporal::DaysTime(duration)) | (Temporal::DaysTime(duration), point) => {
             plus_time(point, duration)
         }
@@ -21,8 +28,12 @@ pub(super) fn add(left: Temporal, right: Temporal) -> Option<Temporal> {
 
 pub(super) fn subtract(left: Temporal, right: Temporal) -> Option<Temporal> {
     match (left, right) {
-        (Temporal::DaysTime(x), Temporal::DaysTime(y)) => x.plus(y.negate()).map(Temporal::DaysTime),
-        (Temporal::YearsMonths(x), Temporal::YearsMonths(y)) => x.plus(y.negate()).map(Temporal::YearsMonths),
+        (Temporal::DaysTime(x), Temporal::DaysTime(y)) => {
+            in_range(x.plus(y.negate())).map(Temporal::DaysTime)
+        }
+        (Temporal::YearsMonths(x), Temporal::YearsMonths(y)) => {
+            in_range(x.plus(y.negate())).map(Temporal::YearsMonths)
+        }
         (point, Temporal::DaysTime(duration)) => plus_time(point, duration.negate()),
         (point, Temporal::YearsMonths(duration)) => plus_months(point, duration.negate()),
         (Temporal::LocalTime(x), Temporal::LocalTime(y)) => {
@@ -50,7 +61,7 @@ pub(super) fn subtract(left: Temporal, right: Temporal) -> Option<Temporal> {
 }
 
 fn difference(left: i128, right: i128) -> Option<Temporal> {
-    DaysTimeDuration::from_nanos(left - right).map(Temporal::DaysTime)
+    in_range(DaysTimeDuration::from_nanos(left - right)).map(Temporal::DaysTime)
 }
 
 fn midnight(date: Date) -> LocalDateTime {
@@ -58,17 +69,19 @@ fn midnight(date: Date) -> LocalDateTime {
 }
 
 fn at_utc(date: Date) -> Option<ZonedDateTime> {
-    midnight(date).at_zone(Zone::Offset(0))
+    in_range(midnight(date).at_zone(Zone::Offset(0)))
 }
 
 fn plus_time(point: Temporal, duration: DaysTimeDuration) -> Option<Temporal> {
     match point {
         // The duration is added to midnight, and the time of the result is dropped.
-        Temporal::Date(date) => midnight(date).plus(duration).map(|local| Temporal::Date(local.date)),
+        Temporal::Date(date) => {
+            in_range(midnight(date).plus(duration)).map(|local| Temporal::Date(local.date))
+        }
         Temporal::LocalTime(time) => Some(Temporal::LocalTime(time.plus(duration))),
         Temporal::ZonedTime(time) => Some(Temporal::ZonedTime(time.plus(duration))),
-        Temporal::LocalDateTime(local) => local.plus(duration).map(Temporal::LocalDateTime),
-        Temporal::ZonedDateTime(zoned) => zoned.plus(duration).map(Temporal::ZonedDateTime),
+        Temporal::LocalDateTime(local) => in_range(local.plus(duration)).map(Temporal::LocalDateTime),
+        Temporal::ZonedDateTime(zoned) => in_range(zoned.plus(duration)).map(Temporal::ZonedDateTime),
         Temporal::DaysTime(_) | Temporal::YearsMonths(_) => None,
     }
 }
@@ -76,9 +89,9 @@ fn plus_time(point: Temporal, duration: DaysTimeDuration) -> Option<Temporal> {
 fn plus_months(point: Temporal, duration: YearsMonthsDuration) -> Option<Temporal> {
     let months = duration.total_months();
     match point {
-        Temporal::Date(date) => date.plus_months(months).map(Temporal::Date),
-        Temporal::LocalDateTime(local) => local.plus_months(months).map(Temporal::LocalDateTime),
-        Temporal::ZonedDateTime(zoned) => zoned.plus_months(months).map(Temporal::ZonedDateTime),
+        Temporal::Date(date) => in_range(date.plus_months(months)).map(Temporal::Date),
+        Temporal::LocalDateTime(local) => in_range(local.plus_months(months)).map(Temporal::LocalDateTime),
+        Temporal::ZonedDateTime(zoned) => in_range(zoned.plus_months(months)).map(Temporal::ZonedDateTime),
         _ => None,
     }
 }
@@ -109,12 +122,16 @@ fn with_amount(duration: Temporal, amount: &Decimal) -> Option<Temporal> {
     }
 }
 
+fn defined(result: Result<Decimal, DecimalOverflow>) -> Option<Decimal> {
+    result.inspect_err(DecimalOverflow::end_evaluation).ok()
+}
+
 pub(super) fn multiply(duration: Temporal, factor: &Decimal) -> Option<Temporal> {
-    with_amount(duration, &amount(duration)?.multiply(factor).ok()?)
+    in_range(with_amount(duration, &defined(amount(duration)?.multiply(factor))?))
 }
 
 pub(super) fn divide(duration: Temporal, divisor: &Decimal) -> Option<Temporal> {
-    with_amount(duration, &amount(duration)?.divide(divisor).ok()?)
+    in_range(with_amount(duration, &defined(amount(duration)?.divide(divisor))?))
 }
 
 /// The quotient of two durations of the same type.
