@@ -30,6 +30,22 @@ fn few_deployable_files_have_faults() {
 }
 
 #[test]
+fn a_missing_condition_is_a_fault_if_its_gateway_does_not_list_its_flows() {
+    let has_fault = |attributes: &str| {
+        let text = format!(
+            r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" targetNamespace="t">
+            <process id="p" isExecutable="true"><startEvent id="s"/><exclusiveGateway id="g" {attributes}/>
+            <endEvent id="a"/><endEvent id="b"/><sequenceFlow id="f" sourceRef="s" targetRef="g"/>
+            <sequenceFlow id="fa" sourceRef="g" targetRef="a"/>
+            <sequenceFlow id="fb" sourceRef="g" targetRef="b"><conditionExpression>=x</conditionExpression></sequenceFlow>
+            </process></definitions>"#
+        );
+        read_bpmn("it.bpmn", text.as_bytes()).unwrap().warnings.iter().any(|warning| warning.is_fault)
+    };
+    assert_eq!(["", r#"default="fa""#].map(has_fault), [true, false]);
+}
+
+#[test]
 fn files_are_accepted_or_rejected_like_in_zeebe() {
     let Some(corpus) = tidemill_testkit::shared("conformance/bpmn") else { return };
     let manifest = std::fs::read_to_string(corpus.join("manifest.tsv")).expect("the corpus has a manifest");

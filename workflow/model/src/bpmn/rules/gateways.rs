@@ -73,13 +73,17 @@ impl Checker<'_> {
         }
         let Some(source) = end("sourceRef") else { return };
         let is_default = model.attribute(source, "default") == model.id(node);
-        if is_default || self.outgoing(source).len() < 2 {
-            return;
-        }
-        match model.kind(source) {
-            "exclusiveGateway" => self.report(node, "Must have a condition or be default flow"),
-            "inclusiveGateway" => self.report(node, "Must have a condition"),
-            _ => {}
+        let problem = match model.kind(source) {
+            _ if is_default => return,
+            "exclusiveGateway" => "Must have a condition or be default flow",
+            "inclusiveGateway" => "Must have a condition",
+            _ => return,
+        };
+        if self.outgoing(source).len() >= 2 {
+            self.report(node, problem);
+        } else if self.leaving[&source].len() >= 2 {
+            // Zeebe accepts this, so deployed models may have it.
+            self.warn(node, format!("{problem}, because its gateway has several outgoing flows"));
         }
     }
 }

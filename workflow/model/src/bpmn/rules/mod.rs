@@ -51,6 +51,8 @@ struct Checker<'a> {
     /// The sequence flows that an element lists as `outgoing`. Zeebe counts these, and not the flows whose source is
     /// the element.
     outgoing: HashMap<NodeId, Vec<NodeId>>,
+    /// The sequence flows by their source.
+    leaving: HashMap<NodeId, Vec<NodeId>>,
     /// The sequence flows that an element lists as `incoming`.
     incoming: HashMap<NodeId, Vec<NodeId>>,
     /// Unknown ids in these lists, by element and list.
@@ -68,6 +70,7 @@ struct Checker<'a> {
 impl<'a> Checker<'a> {
     fn new(model: &'a Model<'a>) -> Self {
         let mut outgoing: HashMap<NodeId, Vec<NodeId>> = HashMap::new();
+        let mut leaving: HashMap<NodeId, Vec<NodeId>> = HashMap::new();
         let mut incoming: HashMap<NodeId, Vec<NodeId>> = HashMap::new();
         let mut attached: HashMap<NodeId, Vec<NodeId>> = HashMap::new();
         let mut referrers: HashMap<NodeId, Vec<NodeId>> = HashMap::new();
@@ -91,6 +94,7 @@ impl<'a> Checker<'a> {
                 "boundaryEvent" => {
                     add(&mut attached, target("attachedToRef"), node);
                 }
+                "sequenceFlow" => add(&mut leaving, target("sourceRef"), node),
                 "association" => associated.extend(target("sourceRef")),
                 kind if kind.ends_with("EventDefinition") || matches!(kind, "receiveTask" | "sendTask") => {
                     for attribute in ["messageRef", "signalRef", "errorRef", "escalationRef"] {
@@ -105,6 +109,7 @@ impl<'a> Checker<'a> {
             violations: Vec::new(),
             warnings: Vec::new(),
             outgoing,
+            leaving,
             incoming,
             unresolved_flows,
             unknown_flow_id: None,
