@@ -369,8 +369,11 @@ def corrupt_unexported():
             add(broker, "hook", receiver.settings())
             broker.run("deploy", PROCESSES / "straight.bpmn")
             broker.create("straight", {"text": "the unexported order"})
-            while not list(broker.data_dir.rglob("*.snapshot")):
-                broker.create("straight", {"text": "x" * 30_000})
+            for _ in range(3):
+                earlier = set(broker.data_dir.rglob("*.snapshot"))
+                while set(broker.data_dir.rglob("*.snapshot")) <= earlier:
+                    broker.create("straight", {"text": "x" * 30_000})
+                broker.search("incidents")
             (segment,) = (it for it in broker.data_dir.glob("partitions/1/journal/*") if b"unexported order" in it.read_bytes())
             with segment.open("r+b") as file:
                 file.seek(segment.read_bytes().index(b"unexported order"))

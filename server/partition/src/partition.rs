@@ -35,6 +35,9 @@ use crate::spill::Spill;
 use crate::state_machine::{EffectKind, MemoryHeadroom, Pressure, Refusal, StateMachine, refusal};
 use crate::{LaggingReplica, PartitionSettings, Peers, RecordMetrics, ReplicaFrame};
 
+/// How often the progress of other partitions is checked while a message waits for it, ns.
+const TRANSIT_POLL_NS: u64 = 2_000_000;
+
 /// gRPC's RESOURCE_EXHAUSTED.
 pub const RESOURCE_EXHAUSTED: i32 = 8;
 
@@ -772,6 +775,7 @@ impl Partition {
         let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());
         let recovery = Some(self.recovery_due_ns).filter(|due_ns| *due_ns > context.now.monotonic_ns);
         let paced = self.pacing.next_deadline_ns(self.engine(), context.now.monotonic_ns);
+        let transit = self.engine().awaits_arrival().then_some(context.now.monotonic_ns + TRANSIT_POLL_NS);
         let timeout = self.engine().next_timeout_ms().map(|ms| context.clock.monotonic_ns_at(Timestamp(ms)));
         [
             due,
@@ -786,6 +790,7 @@ impl Partition {
             reopening,
             paced,
             timeout,
+            transit,
             self.next_hints_ns(),
         ]
         .into_iter()

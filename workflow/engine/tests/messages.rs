@@ -316,3 +316,34 @@ fn each_correlation_has_the_variables_of_its_message() {
         .filter(|it| it["valueType"] == "PROCESS_MESSAGE_SUBSCRIPTION" && it["intent"] == "CORRELATED");
     assert_eq!(correlated.filter_map(brought).collect::<Vec<_>>(), [0, 1, 2, 3, 4]);
 }
+
+#[test]
+fn a_message_starts_no_instance_while_an_earlier_subscription_is_in_transit() {
+    let by_message = element("startEvent", "first", "", &message("item", "=key")) + &path("first end1");
+    let next = element("intermediateCatchEvent", "next", "", &message("item", "=key"));
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitions[0].deploy_bytes(&[file("p", &[path("start next end"), next, by_message])]);
+    cluster.deliver();
+    let report = |cluster: &mut Cluster| {
+        let until_ms = cluster.partitions.iter().map(|it| it.engine.arrived_until_ms()).min();
+        for partition in &mut cluster.partitions {
+            partition.now_ms += 1;
+            partition.engine.set_arrived_until(until_ms, partition.now_ms);
+            partition.drain();
+        }
+    };
+    report(&mut cluster);
+    let instance = cluster.partitions[0].create("p", json!({"key": "a"}));
+    for key in ["a", "c"] {
+        let value = json!({"name": "item", "correlationKey": key, "timeToLive": 0});
+        assert_eq!(cluster.partitions[1].command_only("MESSAGE", "PUBLISH", -1, &value), 0);
+    }
+    report(&mut cluster);
+    assert!(cluster.partitions[1].answers.is_empty());
+    cluster.deliver();
+    report(&mut cluster);
+    cluster.deliver();
+    assert!(cluster.partitions[0].is_completed(instance));
+    assert_eq!(cluster.partitions[1].answers.len(), 2);
+    assert_eq!(cluster.partitions[1].keys_of("MESSAGE_START_EVENT_SUBSCRIPTION", "CORRELATED").len(), 1);
+}

@@ -28,6 +28,8 @@ pub const SWEEP: i64 = -2;
 pub const BROADCAST: i64 = -3;
 /// Stands for the commands that a new leader has not indexed yet.
 pub const UNINDEXED: i64 = -4;
+/// Stands for the subscriptions that are on their way from other partitions.
+pub const IN_TRANSIT: i64 = -5;
 
 /// The resource usage of a batch.
 #[derive(Clone, Copy, Debug, Default)]

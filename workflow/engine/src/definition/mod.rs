@@ -141,7 +141,17 @@ impl Definition {
     /// Whether elements of the process can take a message or a signal of this name. The result of an expression can be any
     /// name.
     pub fn may_take(&self, is_signal: bool, name: &str) -> bool {
-        let takes = |(element, program): (&Element, &Arc<ElementProgram>)| {
+        self.takers(is_signal, name).next().is_some()
+    }
+
+    /// Whether a running instance can wait for a message of this name.
+    pub fn may_await_message(&self, name: &str) -> bool {
+        self.takers(false, name)
+            .any(|it| it.element_type != ElementType::StartEvent || it.scope != ElementIndex::PROCESS)
+    }
+
+    fn takers(&self, is_signal: bool, name: &str) -> impl Iterator<Item = &Element> {
+        let takes = move |(element, program): &(&Element, &Arc<ElementProgram>)| {
             let property = match is_signal {
                 true => program.signal.as_ref(),
                 false => program.message.as_ref().map(|(name, _)| name),
@@ -150,7 +160,7 @@ impl Definition {
             !throws.contains(&element.element_type)
                 && property.is_some_and(|property| property.static_text().is_none_or(|text| text == name))
         };
-        self.process.elements.iter().zip(&*self.programs).any(takes)
+        self.process.elements.iter().zip(&*self.programs).filter(takes).map(|(element, _)| element)
     }
 
     /// The value of records about an instance of an element.

@@ -7,7 +7,7 @@ use tidemill_record::{JobIntent, TimerIntent, UserTaskIntent, ValueType};
 use super::Engine;
 use super::order::Input;
 use super::preemption::Abandons;
-use crate::backlog::{DueTimer, Held, Origin, Place, Rank, Task, TimerOwner, root_of};
+use crate::backlog::{DueTimer, Held, IN_TRANSIT, Origin, Place, Rank, Task, TimerOwner, root_of};
 use crate::behavior::suspension::UNANSWERED;
 use crate::command::{Blocked, Command, Processed};
 use crate::effects::Effects;
@@ -36,12 +36,18 @@ fn lane_of(input: Input<'_>, command: &Command<'_>, ticket: u64) -> i64 {
 impl Engine {
     /// The lane in which a new command has to wait. `now_ms` is the time of the entry.
     #[inline]
-    pub(super) fn lane_if_blocked(&mut self, command: &Command<'_>, now_ms: i64) -> Option<i64> {
-        if self.is_at_rest() && !self.has_late_timers(now_ms) {
-            None
-        } else {
-            self.find_lane(command, now_ms)
+    pub(super) fn lane_if_blocked(
+        &mut self,
+        command: &Command<'_>,
+        arrived_ms: i64,
+        now_ms: i64,
+    ) -> Option<i64> {
+        let may_start = matches!(command.value_type, ValueType::Message | ValueType::MessageCorrelation)
+            && !self.state.message_starts_by_name.is_empty();
+        if self.is_at_rest() && !self.has_late_timers(now_ms) && !may_start {
+            return None;
         }
+        self.find_lane(command, arrived_ms, now_ms)
     }
 
     #[inline]
@@ -52,13 +58,14 @@ impl Engine {
             && !self.is_memory_exhausted()
     }
 
-    fn find_lane(&mut self, command: &Command<'_>, now_ms: i64) -> Option<i64> {
+    fn find_lane(&mut self, command: &Command<'_>, arrived_ms: i64, now_ms: i64) -> Option<i64> {
         let input = self.input_of(command)?;
         let ticket = self.origin.ticket;
         let lane = lane_of(input, command, ticket);
         let is_blocked = self.hold_late_timers(input, command, now_ms).is_some()
             || self.backlog.held.first(lane).is_some()
-            || self.blocker(input, Rank::of_input(ticket)).is_some();
+            || self.blocker(input, Rank::of_input(ticket)).is_some()
+            || matches!(input, Input::Message(message) if self.may_overtake_subscription(message, arrived_ms));
         is_blocked.then_some(lane)
     }
 
@@ -171,6 +178,11 @@ impl Engine {
         if let Some(input) = self.input_of(&command) {
             let mut blocker = self.blocker(input, Rank::of_input(held.ticket));
             match (input, blocker) {
+                (Input::Message(message), None)
+                    if self.may_overtake_subscription(message, held.arrival.at_ms) =>
+                {
+                    blocker = Some(Task::Queue(IN_TRANSIT));
+                }
                 (Input::Message(_), None) => {
                     blocker = self.hold_late_timers(
                         input,

@@ -282,7 +282,7 @@ impl Engine {
             }
             let early = if engine.needs_parsing(command) {
                 Some(Processed::Blocked(Blocked::Parsing))
-            } else if let Some(lane) = engine.lane_if_blocked(command, log.timestamp) {
+            } else if let Some(lane) = engine.lane_if_blocked(command, arrival.at_ms, log.timestamp) {
                 let held =
                     engine.backlog.hold_command(Place::Lane(lane), command, engine.origin.ticket, arrival);
                 Some(held.map_or_else(Processed::Refused, |()| Processed::Blocked(Blocked::Steps)))

@@ -57,6 +57,18 @@ fn signal_name(value: &[u8]) -> &str {
     SignalValue::take(value).map_or("", |signal| signal.signal_name)
 }
 
+/// The keys and IDs of the processes of which a message can start an instance.
+fn startable<'s>(state: &'s State, message: Message<'_>) -> impl Iterator<Item = (i64, &'s str)> {
+    let name = text_hash_wide(message.name);
+    let starts = state
+        .message_starts_by_name
+        .range_from((name, i64::MIN))
+        .take_while(move |(other, _)| *other == name);
+    starts
+        .filter_map(|(_, key)| Some((key, state.process(key)?.bpmn_process_id)))
+        .filter(move |(_, id)| !state.started_with.contains(&texts_hash(&[id, message.correlation_key])))
+}
+
 impl Engine {
     /// Classifies a command. `None` means that no step can change its result.
     pub(super) fn input_of<'a>(&self, command: &Command<'a>) -> Option<Input<'a>> {
@@ -223,7 +235,7 @@ impl Engine {
         let receivers = self.receivers_of(message);
         let may_be_lost = receivers.is_empty()
             && message.time_to_live_ms < BUFFERED_MESSAGE_MS_MIN
-            && !self.starts_instance(message);
+            && startable(&self.state, message).next().is_none();
         let of_receiver = receivers.into_iter().find_map(|element| {
             let root = root_of(&self.state, self.state.element(element)?.process_instance_key);
             self.instance_blocker(root, rank)
@@ -243,12 +255,22 @@ impl Engine {
         receivers.into_values().collect()
     }
 
-    fn starts_instance(&self, message: Message<'_>) -> bool {
-        let (state, name) = (&*self.state, text_hash_wide(message.name));
-        let starts =
-            state.message_starts_by_name.range_from((name, i64::MIN)).take_while(|(other, _)| *other == name);
-        starts.filter_map(|(_, key)| state.process(key)).any(|process| {
-            !state.started_with.contains(&texts_hash(&[process.bpmn_process_id, message.correlation_key]))
+    /// Whether a message would start an instance of a process, although a running one may have subscribed to it before it arrived.
+    pub(super) fn may_overtake_subscription(&mut self, message: Message<'_>, arrived_ms: i64) -> bool {
+        let state = &*self.state;
+        if !self.config.awaits_subscriptions
+            || self.expiry_until_ms() > arrived_ms
+            || message.correlation_key.is_empty()
+        {
+            return false;
+        }
+        startable(state, message).any(|(key, id)| {
+            self.definitions
+                .get(state, key)
+                .is_some_and(|definition| definition.may_await_message(message.name))
+                && !state
+                    .subscriptions_to(message.name, message.correlation_key)
+                    .any(|row| row.decoded().bpmn_process_id == id)
         })
     }
 

@@ -1,4 +1,4 @@
-//! Keeps a message from expiring while an earlier input may still lead to a subscription for it.
+//! Keeps a message from expiring, or from starting an instance, while an earlier input may still lead to a subscription for it.
 //!
 //! Each leader reports the time up to which its inputs have run their steps, and the resulting commands have reached the other
 //! partitions. The broker passes the earliest of these times to all leaders of the topic. A subscription carries the time of its
@@ -6,6 +6,7 @@
 //! commands.
 
 use super::Engine;
+use crate::backlog::{IN_TRANSIT, Task};
 use crate::state::ShownTime;
 
 /// How long overdue messages wait for a partition that does not report, ms.
@@ -84,10 +85,16 @@ impl Engine {
         }
     }
 
-    /// Whether the leader needs a current [`Self::set_arrived_until`]: it has had none, or a message has reached its deadline.
+    /// Whether the leader needs a current [`Self::set_arrived_until`]: it has had none, or a message waits for one.
     pub fn needs_arrived_until(&self, now_ms: i64) -> bool {
         self.transit.retry_ms == 0
+            || self.awaits_arrival()
             || self.state.message_deadlines.first().is_some_and(|(at_ms, _)| at_ms <= now_ms)
+    }
+
+    /// Whether a request waits for [`Self::set_arrived_until`].
+    pub fn awaits_arrival(&self) -> bool {
+        self.backlog.held.has_lanes() && self.backlog.turns.waiters(Task::Queue(IN_TRANSIT)).next().is_some()
     }
 
     /// Reports the earliest [`Self::arrived_until_ms`] of a topic; `None` if it has only this partition.
@@ -100,6 +107,9 @@ impl Engine {
             ShownTime::Machine => until_ms.clamp(now_ms.saturating_sub(HOLD_MS_MAX), now_ms),
             _ => i64::MAX,
         };
+        if until_ms != self.transit.expiry_until_ms {
+            self.backlog.turns.wake(Task::Queue(IN_TRANSIT));
+        }
         (self.transit.expiry_until_ms, self.transit.retry_ms) = (until_ms, now_ms.saturating_add(RETRY_MS));
         self.config.has_delayed_subscriptions = until_ms <= now_ms.saturating_sub(DELAY_MS_MIN);
         let deadlines = &self.state.message_deadlines;
