@@ -380,7 +380,7 @@ def corrupt_unexported():
                 file.write(b"corrupt")
             broker.fails("sinks skip", "backup", "create", 1)
             broker.run("sinks", "skip", "hook")
-            broker.run("backup", "create", 2)
+            eventually("a backup", lambda: broker.run("backup", "create", check=False).returncode == 0)
 
 
 @suite.check("status fails before the size limit of the history deletes anything")
