@@ -89,9 +89,7 @@ impl Partition {
         };
         let is_refused = match blocked {
             // Another partition repeats its deployment until it is acknowledged, so a copy may already be waiting.
-            Blocked::Parsing => {
-                command.key >= 0 && engine.held_at(gate).any(|it| it.command().key == command.key)
-            }
+            Blocked::Parsing => command.key >= 0 && engine.held_commands().any(|it| it.key == command.key),
             Blocked::Model(_) => command.request_id >= 0 && !self.has_capacity_for_compilation(),
             _ => false,
         };

@@ -36,6 +36,8 @@ pub enum InjectedFault {
     SkipRelay,
     /// Messages expire while subscriptions are in transit.
     ExpireEarly,
+    /// An event does not ask the partitions of its rivals.
+    SkipRivals,
     /// A replica votes although its newest segment is missing.
     IgnoreLostSegment,
     /// A replica votes although its newest segment is truncated.
@@ -47,7 +49,7 @@ pub enum InjectedFault {
 }
 
 /// All faults with their names.
-pub const ALL: [(&str, InjectedFault); 19] = [
+pub const ALL: [(&str, InjectedFault); 20] = [
     ("skip-durable-vote", InjectedFault::SkipDurableVote),
     ("acknowledge-before-quorum", InjectedFault::AcknowledgeBeforeQuorum),
     ("drop-chain-check", InjectedFault::DropChainCheck),
@@ -63,6 +65,7 @@ pub const ALL: [(&str, InjectedFault); 19] = [
     ("skip-rewind", InjectedFault::SkipRewind),
     ("skip-relay", InjectedFault::SkipRelay),
     ("expire-early", InjectedFault::ExpireEarly),
+    ("skip-rivals", InjectedFault::SkipRivals),
     ("ignore-lost-segment", InjectedFault::IgnoreLostSegment),
     ("ignore-short-segment", InjectedFault::IgnoreShortSegment),
     ("ignore-commit-index", InjectedFault::IgnoreCommitIndex),

@@ -58,7 +58,7 @@ impl Partition {
         }
         ensure!(self.state.oldest_uncommitted_ns().is_none() || applied > committed, applied, committed);
         self.state.pending.validate(if is_leader { last } else { committed })?;
-        let held_request = self.engine().held_requests().next();
+        let held_request = self.engine().held_commands().next().map(|it| it.request_id);
         ensure!(is_leader || held_request.is_none(), held_request);
         // Digests of a state that was rolled back would report a false divergence.
         ensure!(self.consistency.last_index() <= applied, self.consistency.last_index(), applied);

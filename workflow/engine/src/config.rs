@@ -73,6 +73,9 @@ pub struct EngineConfig {
     /// For tests: commands that another partition repeats are executed twice.
     #[cfg(feature = "sabotage")]
     pub repeats: bool,
+    /// A planted fault: an event does not ask the partitions of its rivals.
+    #[cfg(feature = "sabotage")]
+    pub skips_rivals: bool,
 }
 
 /// The part of an [`EngineConfig`] that can change while the engine runs.
@@ -128,6 +131,8 @@ impl EngineConfig {
             failing_on: None,
             #[cfg(feature = "sabotage")]
             repeats: false,
+            #[cfg(feature = "sabotage")]
+            skips_rivals: false,
         }
     }
 

@@ -32,6 +32,7 @@ mod engine;
 mod expression;
 mod failure;
 mod growth;
+mod inbox;
 mod input_collections;
 mod instance;
 mod job_limits;

@@ -2,12 +2,16 @@
 
 use serde_json::json;
 use tidemill_engine::limits::INLINE_MODEL_BYTES;
-use tidemill_engine::{ApplyError, Command, Engine, MemoryLimits};
+use tidemill_engine::{
+    ApplyError, Arrival, Blocked, Command, Effects, Engine, EngineConfig, MemoryLimits, Processed, Reading,
+};
 use tidemill_feel::limits::EVALUATION_BYTES_MAX;
-use tidemill_record::{RecordView, RejectionType};
+use tidemill_record::frame::encoded;
+use tidemill_record::value::{DeploymentResource, DeploymentValue};
+use tidemill_record::{DeploymentIntent, ListBuffer, RecordView, RejectionType, SliceOut, ValueType};
 
 use crate::common::cluster::Cluster;
-use crate::common::harness::Harness;
+use crate::common::harness::{Harness, config};
 use crate::common::paths::{file, path};
 
 /// Deploys a process with this many tasks, and returns the response.
@@ -88,4 +92,32 @@ fn an_entry_that_needs_an_unreadable_model_is_an_error() {
     });
     let Some(ApplyError::UnreadableModel(reason)) = error else { panic!("{error:?}") };
     assert!(reason.contains("version 1 of the process 'p'") && reason.contains("p.bpmn"), "{reason}");
+}
+
+#[test]
+fn a_large_deployment_waits_for_earlier_steps_and_keeps_its_parsed_resources() {
+    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..config() });
+    harness.deploy_bytes(&[file("p", &[path("start end")])]);
+    harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &json!({"bpmnProcessId": "p"}));
+    let (name, bytes) = file("q", &[path("start end"), " ".repeat(INLINE_MODEL_BYTES)]);
+    let mut resources = ListBuffer::default();
+    resources.push(&DeploymentResource { resource_name: &name, resource: &bytes });
+    let value = &encoded(&DeploymentValue { resources: resources.as_list(), ..DeploymentValue::default() });
+    let (value_type, intent) = (ValueType::Deployment, DeploymentIntent::Create.into());
+    let command = Command { value_type, intent, key: -1, operation_reference: -1, request_id: 99, value };
+    let engine = &mut harness.engine;
+    engine.defer_compilation(true);
+    let arrival = Arrival {
+        parsed: engine.deployment_parser(&command)().map(Into::into),
+        ..Arrival::at(harness.now_ms, -1)
+    };
+    let (index, out) = (harness.entry_index + 1, &mut SliceOut::new(&mut []));
+    let processed =
+        engine.process_arrived(index, (&command, &arrival), harness.now_ms, out, &mut Effects::default());
+    assert!(matches!(processed, Processed::Blocked(Blocked::Steps)), "{processed:?}");
+    engine.undo_after(index - 1);
+    let reading = Reading::now();
+    harness.drain();
+    assert!(reading.steps_since() < INLINE_MODEL_BYTES as u64 / 2, "it is not parsed again");
+    assert_eq!(harness.keys_of("PROCESS", "CREATED").len(), 2);
 }

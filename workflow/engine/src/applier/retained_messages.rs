@@ -3,7 +3,7 @@
 //!
 //! A retained message is removed when each of these processes has correlated it, or has no subscription to its name and
 //! correlation key left. A resumed instance may subscribe again, so the messages of its last subscription are *kept* for it.
-//! See [`crate::behavior::lag`].
+//! See [`crate::inbox::lag`].
 
 use tidemill_record::value::{MessageSubscriptionValue, MessageValue, Value};
 

@@ -8,7 +8,7 @@ use tidemill_record::value::{
 use tidemill_record::{Intent, ProcessInstanceBatchIntent, ProcessInstanceIntent, RecordView, ValueType};
 
 use super::{BROADCAST, NO_INSTANCE, SWEEP};
-use crate::behavior::resumption;
+use crate::inbox::Release;
 use crate::processor;
 use crate::state::{ElementState, State};
 
@@ -80,7 +80,7 @@ impl Role {
                 ConditionalSubscriptionValue::take(body).is_ok_and(|it| !it.is_satisfied)
             }
             ValueType::Deferral => {
-                DeferralValue::take(body).is_ok_and(|it| it.attempt == resumption::CONTINUED)
+                DeferralValue::take(body).is_ok_and(|it| matches!(Release::of(it), Release::Rest))
             }
             _ => false,
         };

@@ -74,7 +74,7 @@ fn has_spare_permit(state: &State, job: &JobValue<'_>) -> bool {
 /// too large for a message gets an incident instead. The caller has checked that no policy holds the job.
 pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>) -> bool {
     if context.state.is_suspended(job.process_instance_key) {
-        super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);
+        crate::inbox::add_job(context, job.process_instance_key, job_key);
         return true;
     }
     let can_wait = || has_spare_permit(context.state, job);

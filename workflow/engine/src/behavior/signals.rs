@@ -4,7 +4,7 @@ use tidemill_model::ElementIndex;
 use tidemill_record::value::{SignalSubscriptionValue, SignalValue};
 use tidemill_record::{Document, List, SignalIntent, SignalSubscriptionIntent, ValueType};
 
-use super::{deferred_signals, variables};
+use super::variables;
 use crate::context::Context;
 use crate::expression;
 use crate::instance::{Instance, StepResult};
@@ -21,7 +21,7 @@ pub fn open(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, event: E
     };
     let key = context.next_key();
     context.event(key, ValueType::SignalSubscription, SignalSubscriptionIntent::Created, &value);
-    deferred_signals::subscribed(context, instance.process_instance_key, name);
+    crate::inbox::signals::subscribed(context, instance.process_instance_key, name);
 }
 
 /// Writes SIGNAL_SUBSCRIPTION DELETED for the selected events of an owner.

@@ -9,9 +9,10 @@ use tidemill_record::{
 };
 
 use super::messages::{self, Subscriber};
-use super::{lag, partitions, resumption, suspension};
+use super::partitions;
 use crate::config::EngineConfig;
 use crate::context::Context;
+use crate::inbox::{self, BEFORE_EVENTS, Item, lag, release};
 use crate::instance::Instance;
 use crate::state::{ElementState, ProcessMessageSubscriptionRow, State, SubscriptionState};
 
@@ -79,7 +80,9 @@ pub fn creating<'v>(
         &value,
     );
     if is_ordered {
-        suspension::defer_subscription(context, key, &value, suspension::UNANSWERED);
+        let unanswered =
+            Item::Unanswered { element: value.element_instance_key, name: value.message_name.as_bytes() };
+        inbox::add(context, value.process_instance_key, key, BEFORE_EVENTS, unanswered);
     }
     value
 }
@@ -293,7 +296,7 @@ fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &st
         &value,
     );
     send_delete(context, &value);
-    resumption::subscription_settled(context, value.process_instance_key, key);
+    release::subscription_settled(context, value.process_instance_key, key);
     context.buffers.give(bytes);
 }
 

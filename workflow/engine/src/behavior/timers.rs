@@ -9,10 +9,11 @@ use tidemill_record::value::{TimerValue, Value};
 use tidemill_record::{ErrorType, TimerIntent, ValueType};
 
 use super::cycles::{Occurrence, reads_clock};
-use super::{events, incidents, lag};
+use super::{events, incidents};
 use crate::context::Context;
 use crate::expression::{self, TimerSource};
 use crate::failure::Failure;
+use crate::inbox::lag;
 use crate::instance::{Instance, StepResult};
 use crate::limits::{FAILED_CYCLE_RETRY_MS, POSTPONED_START_MS};
 

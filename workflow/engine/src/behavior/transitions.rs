@@ -3,10 +3,11 @@
 use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::ProcessInstanceIntent as Intent;
 
+use super::runtime_instructions;
 use super::{ad_hoc, ad_hoc_flows, compensations, event_sub_processes, events, incidents, joins, waiting};
-use super::{resumption, runtime_instructions};
 use crate::bpmn;
 use crate::context::Context;
+use crate::inbox::release;
 use crate::instance::{Instance, with_row};
 use crate::state::ElementState;
 
@@ -59,7 +60,7 @@ pub fn completed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 #[inline]
 fn leave_order(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.flow_scope_key < 0 && context.state.first_deferral(instance.key).is_some() {
-        resumption::leave_order(context, instance.key);
+        release::leave_order(context, instance.key);
     }
 }
 
@@ -72,7 +73,7 @@ pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
         context.backlog.resume(instance.key);
         if context.state.is_suspended(instance.key) {
             // The termination may have to wait for listeners.
-            resumption::resume(context, instance);
+            release::resume(context, instance);
         }
     }
 }

@@ -14,9 +14,9 @@ use tidemill_record::{
 use super::Engine;
 use super::preemption::CommandLimit;
 use crate::backlog::{NO_INSTANCE, Role, Subject, queue_of};
-use crate::behavior::resumption;
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
 use crate::effects::{Effects, EffectsSavepoint};
+use crate::inbox::Release;
 use crate::keys::KeyGenerator;
 use crate::limits::{
     AUTOMATIC_TIMER_MS_MIN, BYTES_PER_COMMAND, FOLLOW_UP_BYTES_WITHOUT_MEMORY, RECORDS_IN_BATCH_MAX,
@@ -106,8 +106,10 @@ impl Engine {
             let is_delayed = record.header.value_type == ValueType::MessageSubscription
                 && record.header.intent == MessageSubscriptionIntent::Correlate.into();
             let Some(root) = roots.find(|root| *root >= 0).filter(|_| is_delayed) else { return false };
-            let (savepoint, value) =
-                (log.savepoint(), resumption::delayed_acknowledgement(root, frame.partition_id, record.body));
+            let (savepoint, value) = (
+                log.savepoint(),
+                Release::Acknowledgement { partition: frame.partition_id, command: record.body }.value(root),
+            );
             let written = log.command(root, ValueType::Deferral, DeferralIntent::Release, &value);
             if log.overflowed() || log.record_count as usize > RECORDS_IN_BATCH_MAX {
                 log.roll_back_to(savepoint);
@@ -444,7 +446,7 @@ impl Engine {
             document_order: &mut self.document_order,
             config: &self.config,
             earliest_timer_ms: self.earliest_timer_ms,
-            postpones_starts: self.postpones_starts,
+            postpones_starts: self.sweeps.postpones_starts,
             free_memory_bytes: self.memory_limits.free_bytes,
             warnings: String::new(),
             header,

@@ -13,6 +13,7 @@ use tidemill_record::{
 };
 
 use super::Engine;
+use super::timer_shares::TimerShares;
 use crate::backlog::{DueTimer, TimerOwner, root_of};
 use crate::behavior::idempotency;
 use crate::command::{Blocked, Command, Processed};
@@ -47,6 +48,33 @@ pub(super) struct SweptTimer {
     held_for: Option<TimerOwner>,
 }
 
+/// What a leader remembers between sweeps. None of it is stored.
+#[derive(Debug)]
+pub(super) struct Sweeps {
+    pub unprocessed: UnprocessedDue,
+    timers: Vec<SweptTimer>,
+    pub shares: TimerShares,
+    /// Whether timer start events are postponed, because there is no capacity for new instances.
+    pub postpones_starts: bool,
+    /// The earliest time of the next step of a growth, epoch ms.
+    pub growth_at_ms: i64,
+    /// The earliest time of the next step of job limits or idempotency keys after one has failed, epoch ms.
+    pub upkeep_at_ms: i64,
+}
+
+impl Sweeps {
+    pub fn new() -> Self {
+        Self {
+            unprocessed: UnprocessedDue::NONE,
+            timers: Vec::new(),
+            shares: TimerShares::default(),
+            postpones_starts: false,
+            growth_at_ms: 0,
+            upkeep_at_ms: 0,
+        }
+    }
+}
+
 impl Engine {
     /// When [`Self::process_due`] has to run next, epoch ms.
     pub fn next_due_ms(&self) -> Option<i64> {
@@ -63,8 +91,10 @@ impl Engine {
         // Timers wait while the memory is exhausted.
         let own = own.into_iter().skip(usize::from(self.is_memory_exhausted()));
         let firsts = own.filter(|_| !self.has_unprocessed_due()).chain([self.next_expiry()]).flatten();
-        let upkeep =
-            self.next_upkeep().into_iter().filter_map(|(at_ms, _)| Some(at_ms?.max(self.upkeep_at_ms)));
+        let upkeep = self
+            .next_upkeep()
+            .into_iter()
+            .filter_map(|(at_ms, _)| Some(at_ms?.max(self.sweeps.upkeep_at_ms)));
         let next = firsts.map(|(at_ms, _)| at_ms).chain(upkeep).min();
         let next = match state.shown_time() {
             ShownTime::Machine => next,
@@ -142,9 +172,9 @@ impl Engine {
     ) -> Processed {
         let mut log = self.begin_entry(entry_index, now_ms, out);
         let now_ms = log.timestamp;
-        self.timer_shares.begin(self.wall_clock_ms);
+        self.sweeps.shares.begin(self.wall_clock_ms);
         self.origin.is_due = true;
-        self.swept_timers.clear();
+        self.sweeps.timers.clear();
         self.resend(self.wall_clock_ms, effects);
         self.resend_permits(self.wall_clock_ms, effects);
         if self.next_growth_ms().is_some_and(|at_ms| at_ms <= self.wall_clock_ms) {
@@ -173,8 +203,8 @@ impl Engine {
         let processed = self.end_entry(&log);
         self.dead_end_checks.postponed.drain(..postponed_count);
         (self.migration, self.repair_cursor) = (migration, repair_cursor);
-        self.timer_shares.end();
-        for SweptTimer { timer, held_for } in self.swept_timers.drain(..) {
+        self.sweeps.shares.end();
+        for SweptTimer { timer, held_for } in self.sweeps.timers.drain(..) {
             self.backlog.held.note_swept(timer, held_for.is_some());
             if let Some(owner) = held_for {
                 self.backlog.hold_swept(timer, owner);
@@ -203,19 +233,19 @@ impl Engine {
         for (at_ms, (value_type, intent)) in self.next_upkeep() {
             let has_room = log.record_count as usize <= self.config.work.batch_records
                 && log.end() < self.config.work.batch_bytes;
-            if !has_room || at_ms.is_none_or(|at_ms| at_ms.max(self.upkeep_at_ms) > now_ms) {
+            if !has_room || at_ms.is_none_or(|at_ms| at_ms.max(self.sweeps.upkeep_at_ms) > now_ms) {
                 continue;
             }
             let mut at = log.end();
             self.run_client_command(&Command::internal(value_type, intent, &[]), log, effects);
-            self.upkeep_at_ms = 0;
+            self.sweeps.upkeep_at_ms = 0;
             while at < log.end() {
                 let written = log.written_at(at);
                 if log
                     .view(written)
                     .is_some_and(|record| record.header.record_type == RecordType::CommandRejection)
                 {
-                    self.upkeep_at_ms = now_ms.saturating_add(RESEND_INTERVAL_MS);
+                    self.sweeps.upkeep_at_ms = now_ms.saturating_add(RESEND_INTERVAL_MS);
                 }
                 at = written.end;
             }
@@ -223,7 +253,7 @@ impl Engine {
     }
 
     fn next_growth_ms(&self) -> Option<i64> {
-        growth::has_step(&self.state).then_some(self.growth_at_ms)
+        growth::has_step(&self.state).then_some(self.sweeps.growth_at_ms)
     }
 
     /// Runs one step of a growth. If it fails, it is retried after a pause.
@@ -232,13 +262,13 @@ impl Engine {
         let command = Command::internal(ValueType::TopicGrowth, GrowthIntent::Continue, &[]);
         self.run_client_command(&command, log, effects);
         let has_failed = self.state.growth.get(&0) == before.as_deref();
-        self.growth_at_ms =
+        self.sweeps.growth_at_ms =
             if has_failed { self.wall_clock_ms.saturating_add(RESEND_INTERVAL_MS) } else { 0 };
     }
 
     /// Whether a sweep has left commands. No timers, job timeouts or back-offs are due until they are processed.
     pub fn has_unprocessed_due(&self) -> bool {
-        let UnprocessedDue(first, last) = self.unprocessed_due;
+        let UnprocessedDue(first, last) = self.sweeps.unprocessed;
         first <= last && self.state.pending.keys().range_from(first).next().is_some_and(|at| at <= last)
     }
 
@@ -270,35 +300,35 @@ impl Engine {
     /// Writes the commands of the due timers that do not have to wait for their instances.
     fn write_timers(&mut self, now_ms: i64, log: &mut Log<'_, '_>) {
         let due = self.backlog.held.unswept_timers(&self.state).take_while(|(at_ms, _)| *at_ms <= now_ms);
-        self.swept_timers.extend(
+        self.sweeps.timers.extend(
             due.take(self.config.work.due_per_sweep).map(|timer| SweptTimer { timer, held_for: None }),
         );
         let (first_position, mut holds_signaling) = (log.next_position, false);
-        for at in 0..self.swept_timers.len() {
-            let timer @ (_, key) = self.swept_timers[at].timer;
+        for at in 0..self.sweeps.timers.len() {
+            let timer @ (_, key) = self.sweeps.timers[at].timer;
             if timer < self.backlog.held.sweep_start() && !self.state.due_timers.contains(&timer) {
                 continue;
             }
             let (savepoint, value) = (log.savepoint(), self.state.timer(key).expect("a due timer exists"));
             log.command(key, ValueType::Timer, TimerIntent::Trigger, &value);
             if log.overflowed() {
-                self.swept_timers.truncate(at);
+                self.sweeps.timers.truncate(at);
                 return log.roll_back_to(savepoint);
             }
             if value.element_instance_key >= 0 {
                 let root = root_of(&self.state, value.process_instance_key);
-                let is_throttled = self.timer_shares.count(root, self.config.work.timers_per_instance);
+                let is_throttled = self.sweeps.shares.count(root, self.config.work.timers_per_instance);
                 let is_behind = holds_signaling && self.uses_signals(root);
                 let behind = is_behind.then_some(TimerOwner { root, is_throttled, uses_signals: true });
                 let Some(owner) = behind.or_else(|| self.blocked_timer_owner(root, is_throttled)) else {
                     continue;
                 };
                 log.roll_back_to(savepoint);
-                self.swept_timers[at].held_for = Some(owner);
+                self.sweeps.timers[at].held_for = Some(owner);
                 holds_signaling |= owner.uses_signals && !is_throttled;
                 if holds_signaling && log.next_position > first_position {
                     // A timer that is already written may still be held, and has to be ahead of this one.
-                    return self.swept_timers.truncate(at);
+                    return self.sweeps.timers.truncate(at);
                 }
             }
         }
@@ -338,7 +368,7 @@ impl Engine {
         positions: std::ops::Range<i64>,
         log: &Log<'_, '_>,
     ) {
-        self.unprocessed_due = UnprocessedDue(positions.start, positions.end - 1);
+        self.sweeps.unprocessed = UnprocessedDue(positions.start, positions.end - 1);
         for position in positions.clone() {
             self.add_pending(position, log.bytes(written));
             if position + 1 < positions.end {

@@ -8,9 +8,9 @@ use super::Engine;
 use super::order::Input;
 use super::preemption::Abandons;
 use crate::backlog::{DueTimer, Held, IN_TRANSIT, Origin, Place, Rank, Task, TimerOwner, root_of};
-use crate::behavior::suspension::UNANSWERED;
 use crate::command::{Blocked, Command, Processed};
 use crate::effects::Effects;
+use crate::inbox;
 use crate::limits::LATE_TIMER_MS;
 use crate::log::Log;
 use crate::state::{Search, texts_hash};
@@ -134,9 +134,7 @@ impl Engine {
             timer.due_date <= now_ms - LATE_TIMER_MS
                 && state.deferral(instance, key).is_some()
                 && !state.is_suspended(instance)
-                && state
-                    .next_to_release(root_of(state, instance))
-                    .is_some_and(|(_, next)| next.rank == UNANSWERED)
+                && inbox::is_blocked(state, root_of(state, instance))
         })
     }
 

@@ -3,11 +3,10 @@
 use std::cell::OnceCell;
 
 use hashbrown::HashSet;
-use tidemill_record::Intent;
-use tidemill_record::value::{DeferralValue, Value};
 
 use super::Engine;
 use crate::backlog::Subject;
+use crate::inbox::{self, Item};
 use crate::state::{ElementRow, State};
 
 /// A view of the unprocessed commands. It is valid until a command is written or processed.
@@ -65,11 +64,10 @@ pub(super) fn subjects_at(state: &State, positions: impl Iterator<Item = i64>) -
 
 /// Whether a command that continues an element instance waits for the resumption of its process instance.
 pub(super) fn has_deferral(state: &State, key: i64, row: &ElementRow) -> bool {
-    let instance = row.process_instance_key;
-    let deferrals = state.deferrals.range_from((instance, i64::MIN));
-    deferrals.take_while(|((of, _), _)| *of == instance).any(|(_, bytes)| {
-        let value = DeferralValue::take(bytes).expect("rows contain valid values");
-        let command = (value.value_type, Intent(value.intent as u8), value.target_key);
-        Subject::of_parts(command, value.payload).is_some_and(|subject| subject.key == key)
+    inbox::entries(state, row.process_instance_key, i64::MIN).any(|entry| match entry.item {
+        Item::Command { value_type, intent, key: target, value } => {
+            Subject::of_parts((value_type, intent, target), value).is_some_and(|subject| subject.key == key)
+        }
+        _ => false,
     })
 }

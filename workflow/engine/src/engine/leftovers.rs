@@ -37,7 +37,7 @@ impl Engine {
     /// Throttles instances after fewer records or timers than usual.
     pub fn set_congested(&mut self, is_congested: bool) {
         self.backlog.is_congested = is_congested;
-        self.timer_shares.is_congested = is_congested;
+        self.sweeps.shares.is_congested = is_congested;
     }
 
     /// Whether there are leftover commands or held inputs.
@@ -81,7 +81,9 @@ impl Engine {
             && let Some(Held::Command(id)) = self.backlog.held.first(lane)
         {
             // A command from another partition has at least its sender's time. Point-in-time recovery relies on that.
-            now_ms = now_ms.max(self.backlog.held.command(id).arrival.at_ms);
+            let arrival = &self.backlog.held.command(id).arrival;
+            now_ms = now_ms.max(arrival.at_ms);
+            self.definitions.deployment.clone_from(&arrival.parsed);
         }
         self.attempt(Some(pending.task), out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);

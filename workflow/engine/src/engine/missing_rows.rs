@@ -12,6 +12,7 @@ use tidemill_record::{SliceOut, records};
 
 use super::Engine;
 use super::due::UnprocessedDue;
+use super::resend::Resending;
 use super::wanted_rows::Wanted;
 use crate::backlog::Task;
 use crate::command::{Blocked, Processed};
@@ -28,7 +29,7 @@ pub(super) struct EntrySavepoint {
     definition_count: u64,
     document_capacity: usize,
     unprocessed_due: UnprocessedDue,
-    resend: (i64, (i64, i64, u128, u8)),
+    resending: Resending,
     /// The queue or the lane that has the turn.
     resumed: Option<Task>,
 }
@@ -57,6 +58,7 @@ impl Engine {
         let savepoint = self.entry_savepoint(resumed, effects);
         let processed = catch(|| process(self, out, effects))
             .unwrap_or_else(|cause| Processed::Blocked(self.abandon(cause, &savepoint, out, effects)));
+        self.definitions.deployment = None;
         tidemill_base::running_step::replace(0);
         processed
     }
@@ -68,8 +70,8 @@ impl Engine {
             state: self.state.savepoint(),
             definition_count: self.definitions.count(),
             document_capacity: self.document_order.capacity(),
-            unprocessed_due: self.unprocessed_due,
-            resend: (self.resend_at_ms, self.resend_from),
+            unprocessed_due: self.sweeps.unprocessed,
+            resending: self.resending,
             resumed,
         }
     }
@@ -84,8 +86,8 @@ impl Engine {
         self.awaiting.entry_failed();
         self.document_order.restore_capacity(savepoint.document_capacity);
         self.input_collections.clear();
-        self.unprocessed_due = savepoint.unprocessed_due;
-        (self.resend_at_ms, self.resend_from) = savepoint.resend;
+        self.sweeps.unprocessed = savepoint.unprocessed_due;
+        self.resending = savepoint.resending;
     }
 
     /// Rolls the entry back.

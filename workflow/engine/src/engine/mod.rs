@@ -49,7 +49,6 @@ use self::counters::Counters;
 use self::preemption::{Abandons, Preemption};
 use crate::awaiting_clients::AwaitingClients;
 use crate::backlog::{Arrival, Backlog, Origin, Place, Usage};
-use crate::behavior::resumption;
 use crate::buffers::Buffers;
 use crate::command::{Blocked, Command, Entry, Processed};
 use crate::config::{EngineConfig, OnlineConfig};
@@ -57,6 +56,7 @@ use crate::context::FollowUp;
 use crate::definition::Definitions;
 use crate::document_order::DocumentOrder;
 use crate::effects::Effects;
+use crate::inbox;
 use crate::input_collections::InputCollectionCache;
 use crate::instance::Target;
 use crate::keys::KeyGenerator;
@@ -128,7 +128,7 @@ pub struct Engine {
     usage: Usage,
     /// Whether the current batch may have follow-up commands for several root process instances.
     may_cross_instances: bool,
-    timer_shares: timer_shares::TimerShares,
+    sweeps: due::Sweeps,
     dead_end_checks: dead_ends::DeadEndChecks,
     migration: migration::Migration,
     repair_cursor: rewind::RepairCursor,
@@ -136,10 +136,6 @@ pub struct Engine {
     memory_limits: MemoryLimits,
     /// The earliest due date of timers that the current command creates, epoch ms.
     earliest_timer_ms: i64,
-    /// Whether timer start events are postponed, because there is no capacity for new instances. Not stored.
-    postpones_starts: bool,
-    unprocessed_due: due::UnprocessedDue,
-    swept_timers: Vec<due::SweptTimer>,
     /// The wall-clock time of the current entry, epoch ms. The entry has another timestamp if the clock shows another time.
     wall_clock_ms: i64,
     /// Whether the clock showed another time than the machine's when the current entry began.
@@ -162,23 +158,8 @@ pub struct Engine {
     current: Vec<u8>,
     /// What the current command activates, if that is known without reading it.
     target: Option<Target>,
-    /// The earliest time at which unanswered commands are sent again; `i64::MAX` if there are none. Not stored.
-    resend_at_ms: i64,
-    /// The sum of the terms in the topic, and when it has changed, epoch ms. Not stored.
-    terms: (u64, i64),
-    /// When an entry may last have sent a subscription command, epoch ms. Not stored.
-    last_sent_ms: i64,
+    resending: resend::Resending,
     transit: transit::Transit,
-    /// Where the current round of resending continues. Not stored.
-    resend_from: (i64, i64, u128, u8),
-    /// Where the next round of resending distributions starts. Not stored.
-    redistribute_from: (i64, i64),
-    /// The earliest time of the next step of a growth, epoch ms. Not stored.
-    growth_at_ms: i64,
-    /// The earliest time of the next step of job limits or idempotency keys after one has failed, epoch ms. Not stored.
-    upkeep_at_ms: i64,
-    /// When messages about permits were last sent again, epoch ms. Not stored.
-    permits_resent_ms: i64,
 }
 
 impl Engine {
@@ -213,15 +194,12 @@ impl Engine {
             origin: Origin::default(),
             usage: Usage::default(),
             may_cross_instances: false,
-            timer_shares: timer_shares::TimerShares::default(),
+            sweeps: due::Sweeps::new(),
             dead_end_checks: dead_ends::DeadEndChecks::default(),
             migration: migration::Migration::default(),
             repair_cursor: rewind::RepairCursor::START,
             memory_limits: MemoryLimits::NONE,
             earliest_timer_ms: i64::MIN,
-            postpones_starts: false,
-            unprocessed_due: due::UnprocessedDue::NONE,
-            swept_timers: Vec::new(),
             wall_clock_ms: 0,
             was_changed: false,
             counters: None,
@@ -236,15 +214,8 @@ impl Engine {
             document_order: DocumentOrder::default(),
             current: Vec::new(),
             target: None,
-            resend_at_ms: i64::MAX,
-            terms: (0, i64::MIN),
-            last_sent_ms: 0,
+            resending: resend::Resending::NEW,
             transit: transit::Transit::UNKNOWN,
-            resend_from: resend::FIRST,
-            redistribute_from: (0, 0),
-            growth_at_ms: 0,
-            upkeep_at_ms: 0,
-            permits_resent_ms: 0,
         }
     }
 
@@ -275,7 +246,7 @@ impl Engine {
             now_ms = now_ms.max(arrival.at_ms);
         }
         self.definitions.deployment.clone_from(&arrival.parsed);
-        let processed = self.attempt(None, out, effects, |engine, out, effects| {
+        self.attempt(None, out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);
             if rewind::is_reset(command.value_type, command.intent) {
                 engine.rewind(now_ms, &mut log);
@@ -297,9 +268,7 @@ impl Engine {
             };
             let processed = engine.end_entry(&log);
             early.unwrap_or(processed)
-        });
-        self.definitions.deployment = None;
-        processed
+        })
     }
 
     /// Processes a command of a client or of another partition that does not have to wait.
@@ -322,7 +291,7 @@ impl Engine {
             self.run_planned(command, log, effects);
         } else if command.value_type != ValueType::ProcessMessageSubscription
             || self.state.deferrals.is_empty()
-            || !resumption::is_repeated_message(&self.state, command.value)
+            || !inbox::is_repeated_message(&self.state, command.value)
         {
             self.run_client_command(command, log, effects);
         }
@@ -451,7 +420,7 @@ impl Engine {
         if has_undone {
             self.input_collections.clear();
             self.backlog.clear();
-            self.unprocessed_due = due::UnprocessedDue::NONE;
+            self.sweeps.unprocessed = due::UnprocessedDue::NONE;
             self.awaiting = AwaitingClients::default();
         }
         has_undone
@@ -473,7 +442,7 @@ impl Engine {
     /// Sets whether timer start events are postponed. The caller postpones them while it refuses new instances of
     /// clients.
     pub fn postpone_starts(&mut self, holds: bool) {
-        self.postpones_starts = holds;
+        self.sweeps.postpones_starts = holds;
     }
 
     /// Sets [`EngineConfig::logs_job_variables`].

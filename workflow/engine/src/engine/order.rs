@@ -109,8 +109,6 @@ impl Engine {
             }
             ValueType::Signal => Input::Signal(signal_name(value)),
             ValueType::JobBatch => Input::Poll(JobBatchValue::take(value).ok()?.job_type),
-            // It has already waited for the compiler, whose result a held command would lose.
-            ValueType::Deployment if self.is_large_deployment(command) => return None,
             ValueType::Deployment
             | ValueType::ResourceDeletion
             | ValueType::ClusterVariable

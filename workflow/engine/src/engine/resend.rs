@@ -14,11 +14,42 @@ use super::Engine;
 use crate::applier::Pending;
 use crate::behavior::{messages, partitions, subscriptions};
 use crate::effects::{Effects, SendFrame};
+use crate::inbox;
 use crate::limits::{
     DUE_IN_SWEEP_MAX, PERMIT_RESEND_INTERVAL_MS, RESEND_INTERVAL_GROWING_MS, RESEND_INTERVAL_MS,
     RESEND_INTERVAL_MS_MIN,
 };
 use crate::state::{Counter, MessageSubscriptionRow, ProcessMessageSubscriptionRow};
+
+/// The schedule of a leader's resending. All times are epoch ms.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Resending {
+    /// When the next round is due; `i64::MAX` if all commands are answered.
+    next_ms: i64,
+    /// Where the current round continues in the index of pending subscriptions.
+    cursor: (i64, i64, u128, u8),
+    /// The distribution and the partition at which the next round starts.
+    next_distribution: (i64, i64),
+    /// The sum of the terms in the topic.
+    term_sum: u64,
+    term_changed_ms: i64,
+    /// When an entry may last have sent a subscription command.
+    last_sent_ms: i64,
+    /// When messages about permits were last sent again.
+    pub permits_ms: i64,
+}
+
+impl Resending {
+    pub const NEW: Self = Self {
+        next_ms: i64::MAX,
+        cursor: FIRST,
+        next_distribution: (0, 0),
+        term_sum: 0,
+        term_changed_ms: i64::MIN,
+        last_sent_ms: 0,
+        permits_ms: 0,
+    };
+}
 
 impl Engine {
     pub(super) fn has_unanswered(&self) -> bool {
@@ -27,33 +58,35 @@ impl Engine {
 
     /// When unanswered commands have to be checked next.
     pub(super) fn next_resend_ms(&self) -> Option<i64> {
-        self.has_unanswered().then_some(self.resend_at_ms)
+        self.has_unanswered().then_some(self.resending.next_ms)
     }
 
     /// Schedules or cancels resending after an entry.
     pub(super) fn plan_resend(&mut self, timestamp: i64, has_records: bool) {
         if has_records && !self.state.pending_subscriptions.is_empty() {
-            self.last_sent_ms = timestamp;
+            self.resending.last_sent_ms = timestamp;
         }
         if !self.has_unanswered() {
-            self.resend_at_ms = i64::MAX;
+            self.resending.next_ms = i64::MAX;
         } else {
-            self.resend_at_ms = self.resend_at_ms.min(timestamp.saturating_add(self.resend_interval_ms()));
+            self.resending.next_ms =
+                self.resending.next_ms.min(timestamp.saturating_add(self.resend_interval_ms()));
         }
     }
 
     /// Reports the sum of the terms of the topic's partitions. If it has changed, commands may have been lost.
     pub fn note_terms(&mut self, sum: u64, now_ms: i64) {
-        if sum != self.terms.0 {
-            self.terms = (sum, now_ms);
-            self.resend_at_ms = if self.has_unanswered() { now_ms } else { i64::MAX };
+        if sum != self.resending.term_sum {
+            (self.resending.term_sum, self.resending.term_changed_ms) = (sum, now_ms);
+            self.resending.next_ms = if self.has_unanswered() { now_ms } else { i64::MAX };
         }
     }
 
     fn resend_interval_ms(&self) -> i64 {
         let longest_ms =
             if self.state.is_growing() { RESEND_INTERVAL_GROWING_MS } else { RESEND_INTERVAL_MS };
-        (self.wall_clock_ms.saturating_sub(self.terms.1) / 2).clamp(RESEND_INTERVAL_MS_MIN, longest_ms)
+        (self.wall_clock_ms.saturating_sub(self.resending.term_changed_ms) / 2)
+            .clamp(RESEND_INTERVAL_MS_MIN, longest_ms)
     }
 
     /// Whether an unanswered command will lead to a record. A suspended instance answers no message until it is resumed.
@@ -61,24 +94,24 @@ impl Engine {
         let is_deferred = |element, name| {
             let row =
                 self.state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&(element, name));
-            row.and_then(|row| self.state.deferral(row.decoded().process_instance_key, row.key))
-                .is_some_and(|it| it.rank >= 0)
+            row.and_then(|row| inbox::message_for(&self.state, row.decoded().process_instance_key, row.key))
+                .is_some()
         };
         let mut pending = self.state.pending_subscriptions.range_from(FIRST);
         !self.state.pending_distributions.is_empty()
             || pending.any(|(_, element, name, kind)| match kind == Pending::Correlating as u8 {
-                true => now_ms < self.last_sent_ms.saturating_add(RESEND_INTERVAL_GROWING_MS),
+                true => now_ms < self.resending.last_sent_ms.saturating_add(RESEND_INTERVAL_GROWING_MS),
                 false => kind == Pending::Closing as u8 || !is_deferred(element, name),
             })
     }
 
     /// Sends a limited number of unanswered commands again, the oldest first.
     pub(super) fn resend(&mut self, now_ms: i64, effects: &mut Effects) {
-        if !self.has_unanswered() || now_ms < self.resend_at_ms {
+        if !self.has_unanswered() || now_ms < self.resending.next_ms {
             return;
         }
         let before = now_ms.saturating_sub(self.resend_interval_ms());
-        let mut at = self.resend_from;
+        let mut at = self.resending.cursor;
         for _ in 0..DUE_IN_SWEEP_MAX {
             // A command with a later time was sent under the controlled clock, or before the clock was set back.
             let pending = &self.state.pending_subscriptions;
@@ -90,7 +123,7 @@ impl Engine {
                 self.resend_distributions(now_ms, effects);
                 let until_ms = std::mem::replace(&mut self.transit.round_until_ms, i64::MAX);
                 self.transit.checked_until_ms = until_ms.min(now_ms.saturating_sub(RESEND_INTERVAL_MS));
-                (self.resend_from, self.resend_at_ms) =
+                (self.resending.cursor, self.resending.next_ms) =
                     (FIRST, now_ms.saturating_add(self.resend_interval_ms()));
                 return;
             };
@@ -99,7 +132,7 @@ impl Engine {
             }
             at = (sent_ms, instance, name, kind + 1);
         }
-        self.resend_from = at;
+        self.resending.cursor = at;
     }
 
     /// Returns whether it has sent the creation of a subscription.
@@ -127,8 +160,7 @@ impl Engine {
         let row = self.state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&key);
         let Some((key, value)) = row.map(|row| (row.key, row.decoded())) else { return false };
         let (intent, command) = if kind == Pending::Opening as u8 {
-            if self.state.deferral(value.process_instance_key, key).is_some_and(|deferral| deferral.rank >= 0)
-            {
+            if inbox::message_for(&self.state, value.process_instance_key, key).is_some() {
                 // The response was a message, which is deferred.
                 return false;
             }
@@ -144,13 +176,13 @@ impl Engine {
 
     /// Each round continues after the previous one, so that partitions that do not respond cannot starve the others.
     fn resend_distributions(&mut self, now_ms: i64, effects: &mut Effects) {
-        let (all, start) = (&self.state.pending_distributions, self.redistribute_from);
+        let (all, start) = (&self.state.pending_distributions, self.resending.next_distribution);
         let mut pending =
             all.range_from(start).chain(all.range_from((0, 0)).take_while(|entry| *entry < start));
         for (key, partition) in pending.by_ref().take(DUE_IN_SWEEP_MAX) {
             self.resend_distribution(key, partition, now_ms, effects);
         }
-        self.redistribute_from = pending.next().unwrap_or_default();
+        self.resending.next_distribution = pending.next().unwrap_or_default();
     }
 
     /// The unacknowledged messages about permits: when each is sent again, its key and its receiver. Jobs wait for them, so they
@@ -167,7 +199,7 @@ impl Engine {
         });
         pending.map(|(partition, link)| {
             (
-                link.sent_at.max(self.permits_resent_ms).saturating_add(PERMIT_RESEND_INTERVAL_MS),
+                link.sent_at.max(self.resending.permits_ms).saturating_add(PERMIT_RESEND_INTERVAL_MS),
                 link.sent_key,
                 partition,
             )
@@ -189,7 +221,7 @@ impl Engine {
                 .unacknowledged_permits()
                 .filter(|(at_ms, ..)| *at_ms <= now_ms + PERMIT_RESEND_INTERVAL_MS / 2);
             overdue.for_each(|(_, key, partition)| self.resend_distribution(key, partition, now_ms, effects));
-            self.permits_resent_ms = now_ms;
+            self.resending.permits_ms = now_ms;
         }
     }
 
@@ -247,7 +279,7 @@ fn resend_as<'a, V: Value<'a>>(
 }
 
 /// Where a round of resending begins.
-pub(super) const FIRST: (i64, i64, u128, u8) = (i64::MIN, i64::MIN, 0, 0);
+const FIRST: (i64, i64, u128, u8) = (i64::MIN, i64::MIN, 0, 0);
 
 fn send<'a>(
     effects: &mut Effects,

@@ -80,7 +80,7 @@ impl Engine {
             return;
         }
         (log.timestamp, self.wall_clock_ms) = (now_ms, now_ms);
-        (self.growth_at_ms, self.upkeep_at_ms, self.permits_resent_ms) = (0, 0, 0);
+        (self.sweeps.growth_at_ms, self.sweeps.upkeep_at_ms, self.resending.permits_ms) = (0, 0, 0);
         self.transit.checked_until_ms = Transit::UNKNOWN.checked_until_ms;
         self.repair_cursor = RepairCursor::START;
     }

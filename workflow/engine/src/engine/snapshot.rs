@@ -81,7 +81,7 @@ impl Engine {
         self.definitions.clear();
         self.input_collections.clear();
         self.awaiting = AwaitingClients::default();
-        (self.resend_at_ms, self.resend_from) = (i64::MAX, super::resend::FIRST);
+        self.resending = super::resend::Resending::NEW;
         self.plan_resend(self.time_ms(), false);
     }
 }

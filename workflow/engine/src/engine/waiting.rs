@@ -68,8 +68,8 @@ impl Engine {
         ids.into_iter().map(|id| self.backlog.refuse(id).request_id).collect()
     }
 
-    /// The IDs of the requests that are held.
-    pub fn held_requests(&self) -> impl Iterator<Item = i64> {
-        self.backlog.held.commands().map(|it| it.command().request_id)
+    /// All commands that are held, the oldest first.
+    pub fn held_commands(&self) -> impl Iterator<Item = Command<'_>> {
+        self.backlog.held.commands().map(HeldCommand::command)
     }
 }

@@ -187,7 +187,7 @@ fn collect(
             || (!value.process_ids.is_empty() && !value.process_ids.iter().any(is_requested))
         {
             if is_suspended {
-                crate::behavior::suspension::defer_entity(context, instance_key, ValueType::Job, key);
+                crate::inbox::add_job(context, instance_key, key);
                 collected.continues_at = candidates.is_in_turn().then_some(JobPosition::FIRST);
             } else if let Some(policy) = candidates.policy.filter(|_| is_permitted) {
                 job_limits::decline(context, &policy, policy_key);

@@ -139,6 +139,15 @@ fn ending<'a>(stored: &'a [u8], command: &MessageSubscriptionValue<'_>) -> Messa
 /// Processes CORRELATE: the process instance has received the message.
 pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
+    if value.is_ordered
+        && context
+            .state
+            .message_subscription(value.element_instance_key, value.message_name)
+            .is_some_and(|row| !row.correlating)
+    {
+        // The repeated acknowledgement also asks for the next message.
+        acknowledge_create(context, &MessageSubscriptionValue { interrupting: false, ..value });
+    }
     let (key, bytes) = find_correlating(context, &value, "correlate", body)?;
     let subscription = ending(&bytes, &value);
     let is_remote = !partitions::is_local_subscription(

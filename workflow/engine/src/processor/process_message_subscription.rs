@@ -3,13 +3,13 @@
 
 use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
-    DeferralIntent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType,
-    ValueType,
+    MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType, ValueType,
 };
 
 use super::decode;
-use crate::behavior::{events, lag, messages, partitions, races, resumption, subscriptions, suspension};
+use crate::behavior::{events, messages, partitions, subscriptions};
 use crate::context::{Context, Outcome, Rejected};
+use crate::inbox::{self, BEFORE_EVENTS, Item, Release, lag, races, release};
 use crate::instance::Instance;
 use crate::state::SubscriptionState;
 
@@ -73,7 +73,7 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, reason, body);
     }
     context.event(key, ValueType::ProcessMessageSubscription, Intent::Created, &subscription);
-    resumption::subscription_settled(context, subscription.process_instance_key, key);
+    release::subscription_settled(context, subscription.process_instance_key, key);
     context.buffers.give(bytes);
     Ok(())
 }
@@ -132,7 +132,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         );
         let outcome = context.reject(RejectionType::InvalidState, &reason, body);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
-        resumption::subscription_settled(context, instance_key, key);
+        release::subscription_settled(context, instance_key, key);
         return outcome;
     }
     let is_local = partitions::is_local_subscription(context, value.subscription_partition_id);
@@ -146,7 +146,11 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     };
     if is_suspended && has_client() {
         // A client that waits for the correlation learns that it has failed. The rejection closes the other side.
-        suspension::defer_subscription(context, key, &subscription, suspension::CLOSED);
+        let closed = Item::Closed {
+            element: subscription.element_instance_key,
+            name: subscription.message_name.as_bytes(),
+        };
+        inbox::add(context, instance_key, key, BEFORE_EVENTS, closed);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
         let command = subscriptions::create_command(&subscription);
         let (partition, command) =
@@ -189,7 +193,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             kind,
         };
         if is_suspended || is_catching_up || races::defer_rivals(context, event) {
-            resumption::defer_message(context, instance_key, key, (occurred_at, value.message_key), body);
+            inbox::add_message(context, event, value.message_key, body);
             return Ok(());
         }
     }
@@ -295,12 +299,11 @@ fn acknowledge(
     // is then retained for them.
     let is_released = context.header.key >= 0 && intent == MessageSubscriptionIntent::Correlate;
     if let Some(root) =
-        is_released.then(|| suspension::shared_order(context, value.process_instance_key)).flatten()
+        is_released.then(|| inbox::root_for(context.state, value.process_instance_key)).flatten()
     {
         let mut encoded = context.buffers.take();
         command.put(&mut encoded);
-        let delayed = resumption::delayed_acknowledgement(root, partition, &encoded);
-        context.command(root, ValueType::Deferral, DeferralIntent::Release, &delayed);
+        release::request(context, root, Release::Acknowledgement { partition, command: &encoded });
         return context.buffers.give(encoded);
     }
     partitions::send_after_others(context, partition, ValueType::MessageSubscription, intent, &command);

@@ -8,7 +8,7 @@ use tidemill_record::{RejectionType, SignalIntent, ValueType};
 
 use super::decode;
 use crate::behavior::idempotency::events::{Request, check};
-use crate::behavior::{deferred_signals, distribute, events, start_events};
+use crate::behavior::{distribute, events, start_events};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
 
@@ -92,7 +92,7 @@ fn trigger(
         let row = context.state.element(instance_key).expect("checked before");
         let key = row.process_instance_key;
         if context.state.is_suspended(key) || context.state.is_catching_up(key) {
-            return deferred_signals::defer(context, key, subscription_key, signal);
+            return crate::inbox::signals::defer(context, key, subscription_key, signal);
         }
         let instance = Instance::from_row(&definition, instance_key, &row);
         events::trigger(context, &instance, event.index, signal.variables.0);

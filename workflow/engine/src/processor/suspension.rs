@@ -2,7 +2,7 @@
 //! instance. See [`crate::behavior::suspension`].
 
 use tidemill_record::value::{
-    CONNECTOR_WORKER, ConditionalSubscriptionValue, DeferralValue, JobValue, Value, VariableDocumentValue,
+    CONNECTOR_WORKER, ConditionalSubscriptionValue, JobValue, Value, VariableDocumentValue,
 };
 use tidemill_record::{
     JobIntent, ProcessInstanceBatchIntent, ProcessInstanceIntent as Element, RejectionType, TimerIntent,
@@ -10,8 +10,8 @@ use tidemill_record::{
 };
 
 use super::{decode, instance_of_parts, job};
-use crate::behavior::{lag, resumption, suspension};
 use crate::context::{CommandHeader, Context, Outcome, Rejected};
+use crate::inbox::{self, Item, Release, lag};
 use crate::instance::with_row;
 use crate::job_limits::holders;
 use crate::state::{ElementRow, ElementState};
@@ -90,7 +90,7 @@ pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outco
         Treatment::Defer if is_timer => {
             // The processor rejects the command if the timer is gone.
             context.state.timer(header.key)?;
-            suspension::defer_entity(context, key, ValueType::Timer, header.key);
+            inbox::add_timer(context, key, header.key);
             Some(Ok(()))
         }
         // The rest of an evaluation must see the same variables as its beginning. Only its true results are deferred.
@@ -109,18 +109,17 @@ pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outco
 
 fn defer_command(context: &mut Context<'_, '_, '_>, key: i64, body: &[u8]) {
     // A called instance that catches up returns at the time of the event that has ended it.
-    let reached_at = context.state.shared_mark(key).map(|mark| mark.reached_at).filter(|at| *at >= 0);
-    let value = DeferralValue {
-        process_instance_key: key,
-        value_type: context.header.value_type,
-        target_key: context.header.key,
-        intent: i32::from(context.header.intent.0),
-        payload: body,
-        occurred_at: reached_at.unwrap_or(context.now_ms()),
-        ..Default::default()
-    };
-    let deferral_key = context.next_key();
-    suspension::defer(context, deferral_key, &value);
+    let occurred_at =
+        inbox::mark(context.state, key).and_then(|mark| mark.reached_at).unwrap_or(context.now_ms());
+    let CommandHeader { value_type, intent, key: target, .. } = context.header;
+    let entry_key = context.next_key();
+    inbox::add(
+        context,
+        key,
+        entry_key,
+        occurred_at,
+        Item::Command { value_type, intent, key: target, value: body },
+    );
 }
 
 /// A worker that reports a result no longer needs its permit. The result of the built-in connector is kept, and its timeout can
@@ -175,7 +174,7 @@ pub fn suspend(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, row) = (context.header.key, find(context, true, body)?);
     with_row(context, key, &row, |context, root| context.element_event(root, Element::Suspended, 1));
     lag::set_stopped(context, key, true);
-    resumption::leave_order(context, key);
+    inbox::release::leave_order(context, key);
     context.answer_with_command(body);
     Ok(())
 }
@@ -183,25 +182,18 @@ pub fn suspend(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 /// Processes RESUME.
 pub fn resume(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, row) = (context.header.key, find(context, false, body)?);
-    with_row(context, key, &row, resumption::resume);
+    with_row(context, key, &row, inbox::release::resume);
     context.answer_with_command(body);
     Ok(())
 }
 
 /// Processes RELEASE.
 pub fn release(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let (key, value): (i64, DeferralValue<'_>) = (context.header.key, decode(context, body)?);
-    if value.value_type == ValueType::ProcessMessageSubscription {
-        resumption::release_one(context, key, value.target_key);
-        return Ok(());
-    }
-    if !value.payload.is_empty() {
-        resumption::acknowledge_if_at_rest(context, &value);
-        return Ok(());
-    }
-    if context.state.is_suspended(key) && context.state.next_to_release(key).is_none() {
+    let (key, release) = (context.header.key, Release::of(decode(context, body)?));
+    let takes_next = matches!(release, Release::Next { .. } | Release::Rest);
+    if takes_next && context.state.is_suspended(key) && inbox::next(context.state, key).is_none() {
         return reject_suspended(context, key, body);
     }
-    resumption::release(context, key, value.attempt);
+    inbox::release::run(context, key, release);
     Ok(())
 }

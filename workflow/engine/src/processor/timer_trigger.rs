@@ -1,11 +1,12 @@
 //! TIMER TRIGGER: triggers the event of a due timer. A timer cycle gets its next due date. A timer from before the time
 //! was set back is restarted instead.
 
+use tidemill_record::RejectionType;
 use tidemill_record::value::{TimerValue, Value};
-use tidemill_record::{RejectionType, ValueType};
 
-use crate::behavior::{events, races, start_events, suspension, timers};
+use crate::behavior::{events, start_events, timers};
 use crate::context::{Context, Outcome};
+use crate::inbox::{self, races};
 use crate::state::starts_later;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -49,7 +50,7 @@ fn trigger(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>, 
         kind: races::Kind::Timer,
     };
     if races::defer_rivals(context, event) {
-        suspension::defer_entity(context, process_instance_key, ValueType::Timer, key);
+        inbox::add_timer(context, process_instance_key, key);
     } else {
         timers::fire(context, key, timer);
     }

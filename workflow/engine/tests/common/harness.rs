@@ -239,7 +239,7 @@ impl Harness {
     }
 
     pub fn holds_last_request(&self) -> bool {
-        self.engine.held_requests().any(|id| id == self.request_id)
+        self.engine.held_commands().any(|it| it.request_id == self.request_id)
     }
 
     /// Processes pending work until the last request is no longer held.
@@ -485,7 +485,7 @@ impl Harness {
     }
 }
 
-fn encoded(value_type: &str, intent: &str, value: &Value) -> (ValueType, Intent, Vec<u8>) {
+pub fn encoded(value_type: &str, intent: &str, value: &Value) -> (ValueType, Intent, Vec<u8>) {
     let value_type = ValueType::from_name(value_type).expect("a value type of the protocol");
     let intent = Intent::from_name(value_type, intent).expect("an intent of the value type");
     let mut bytes = Vec::new();

@@ -1,13 +1,13 @@
 //! Before release 0.5, a message for a suspended instance closed its subscription until the resumption. A leader opens these
 //! subscriptions again, so that their messages are kept.
 
-use tidemill_record::value::{DeferralValue, Value};
+use tidemill_record::frame::encoded;
 use tidemill_record::{DeferralIntent, ValueType};
 
-use crate::behavior::suspension::UNANSWERED;
 use crate::command::Command;
 use crate::effects::Effects;
 use crate::engine::Engine;
+use crate::inbox::{self, Item, Release};
 use crate::log::Log;
 
 impl Engine {
@@ -31,14 +31,12 @@ impl Engine {
             }
             let (process_instance_key, key) = self.state.deferrals.keys().first_from(&from)?;
             from = (process_instance_key, key + 1);
-            let DeferralValue { value_type, intent, rank, root_key, .. } =
-                self.state.deferral(process_instance_key, key)?;
-            let is_closed =
-                value_type == ValueType::ProcessMessageSubscription && intent < 0 && rank != UNANSWERED;
-            if is_closed && root_key < 0 && self.state.is_suspended(process_instance_key) {
-                let mut value = Vec::new();
-                DeferralValue { process_instance_key, value_type, target_key: key, ..Default::default() }
-                    .put(&mut value);
+            let entry = inbox::entry(&self.state, process_instance_key, key)?;
+            if matches!(entry.item, Item::Closed { .. })
+                && entry.root.is_none()
+                && self.state.is_suspended(process_instance_key)
+            {
+                let value = encoded(&Release::Subscription(key).value(process_instance_key));
                 let command = Command::internal(ValueType::Deferral, DeferralIntent::Release, &value);
                 self.run_client_command(&Command { key: process_instance_key, ..command }, log, effects);
             }

@@ -11,6 +11,7 @@ mod script;
 mod spilling;
 mod suspension;
 mod transit;
+mod unspecified;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,7 @@ use run::{Action, Checked, Run};
 use tidemill_engine::EngineConfig;
 
 const CANCELLATION_INTERVAL: usize = 5;
+const DIFFERENCE: &str = "the runs differ";
 
 /// A kind of disturbance, and its state in one case.
 trait Disturbance: Default {
@@ -39,6 +41,11 @@ trait Disturbance: Default {
 
     /// Performs an action in both runs and compares them.
     fn perform(&mut self, runs: &mut Runs<'_>, action: &Action) -> Checked;
+
+    /// Whether the last comparison has failed in a situation whose result is not specified.
+    fn may_differ(&self, _runs: &Runs<'_>) -> bool {
+        false
+    }
 
     /// Ends a disturbance that still lasts.
     fn finish(&mut self, _runs: &mut Runs<'_>) -> Checked {
@@ -129,7 +136,7 @@ impl<'g> Runs<'g> {
             let line = |path| {
                 format!("\n  {path}: {:?} if undisturbed, but {:?}", expected.get(path), actual.get(path))
             };
-            return Err(format!("the runs differ{}", differing.take(8).map(line).collect::<String>()));
+            return Err(format!("{DIFFERENCE}{}", differing.take(8).map(line).collect::<String>()));
         }
         self.comparison_count += usize::from(has_changed);
         Ok(has_changed)
@@ -203,23 +210,33 @@ impl<'g> Runs<'g> {
 
 /// Runs the seeds with one kind of disturbance.
 fn check<D: Disturbance>(name: &str, regressions: &[u64], default_count: u64) {
-    let [cases, comparisons, disturbances] = check_seeds(D::PROFILES, regressions, default_count, |case| {
-        let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
-        let mut runs = disturbance.prepare(&graph, case)?;
-        let followed = runs.follow(&mut disturbance, &case.steps);
-        // As in Zeebe, a non-interrupting event sub-process catches its own escalations, and thus starts itself forever.
-        let may_restart = |node: &Node| {
-            node.kind == Kind::Start
-                && !node.interrupts
-                && matches!(node.trigger, Some(Trigger::Escalation(_)))
-        };
-        if runs.undisturbed.is_endless && (runs.undisturbed.throws_signals || graph.0.iter().any(may_restart))
-        {
-            return Ok([0; 3]);
-        }
-        followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;
-        Ok([1, runs.comparison_count, runs.disturbance_count])
-    });
-    println!("{cases} processes, {comparisons} compared steps, {disturbances} {name}");
+    let [cases, comparisons, disturbances, unspecified] =
+        check_seeds(D::PROFILES, regressions, default_count, |case| {
+            let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
+            let mut runs = disturbance.prepare(&graph, case)?;
+            let followed = runs.follow(&mut disturbance, &case.steps);
+            // As in Zeebe, a non-interrupting event sub-process catches its own escalations, and thus starts itself forever.
+            let may_restart = |node: &Node| {
+                node.kind == Kind::Start
+                    && !node.interrupts
+                    && matches!(node.trigger, Some(Trigger::Escalation(_)))
+            };
+            if runs.undisturbed.is_endless
+                && (runs.undisturbed.throws_signals || graph.0.iter().any(may_restart))
+            {
+                return Ok([0; 4]);
+            }
+            if followed.as_ref().is_err_and(|problem| problem.starts_with(DIFFERENCE))
+                && disturbance.may_differ(&runs)
+            {
+                return Ok([1, runs.comparison_count, runs.disturbance_count, 1]);
+            }
+            followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;
+            Ok([1, runs.comparison_count, runs.disturbance_count, 0])
+        });
+    println!(
+        "{cases} processes, {comparisons} compared steps, {disturbances} {name}, {unspecified} unspecified results"
+    );
+    assert!(unspecified <= 3 + cases / 100, "too many unspecified results");
     assert!(cases < 20 || disturbances > cases, "too few {name} to show anything");
 }

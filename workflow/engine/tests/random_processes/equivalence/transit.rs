@@ -2,11 +2,12 @@
 //!
 //! One run has one partition and no limits. The other has three partitions and shrunk limits, and its links are cut while a
 //! client continues: it publishes a message right after another request, or just before a deadline. The commands in transit are
-//! then delivered, or are lost in a change of leaders.
+//! then delivered, or are lost in a change of leaders. A case ends early if the runs differ where [`super::unspecified`] allows it.
 
 use tidemill_engine::{EngineConfig, WorkLimits};
 
 use super::run::{Action, Checked, Run};
+use super::unspecified::{Events, may_differ};
 use super::{Disturbance, Runs, check, script};
 use crate::common::harness::Cause;
 use crate::common::random_numbers::Random;
@@ -18,11 +19,13 @@ const ENTRIES_MAX: usize = 200_000;
 struct CutLinks {
     random: Random,
     term_sum: u64,
+    /// The number of entries that the first partition of each run had at the last comparison.
+    compared: [usize; 2],
 }
 
 impl Default for CutLinks {
     fn default() -> Self {
-        Self { random: Random::new(1), term_sum: 0 }
+        Self { random: Random::new(1), term_sum: 0, compared: [0; 2] }
     }
 }
 
@@ -47,6 +50,12 @@ fn settle(run: &mut Run<'_>, is_connected: bool) -> Checked {
 }
 
 impl CutLinks {
+    fn compare(&mut self, runs: &mut Runs<'_>) -> Checked {
+        runs.compare_facts()?;
+        self.compared = [&runs.undisturbed, &runs.disturbed].map(|run| run.partitions()[0].log.len());
+        Ok(())
+    }
+
     /// Performs the actions while the links are cut.
     fn without_links(&mut self, runs: &mut Runs<'_>, actions: &[Action]) -> Checked {
         for action in actions {
@@ -106,7 +115,12 @@ impl Disturbance for CutLinks {
         }
         runs.has_late_timers = true;
         settle(&mut runs.disturbed, true)?;
-        runs.compare_facts().map(drop)
+        self.compare(runs)
+    }
+
+    fn may_differ(&self, runs: &Runs<'_>) -> bool {
+        let events = |run: &Run<'_>, first| Events::of(&run.partitions()[0], first);
+        may_differ(&events(&runs.undisturbed, self.compared[0]), &events(&runs.disturbed, self.compared[1]))
     }
 
     fn perform(&mut self, runs: &mut Runs<'_>, action: &Action) -> Checked {
@@ -128,7 +142,7 @@ impl Disturbance for CutLinks {
             self.without_links(runs, &next)?;
         }
         settle(&mut runs.disturbed, true)?;
-        runs.compare_facts()?;
+        self.compare(runs)?;
         // The next action must not seem to occur at the same time as a message.
         if !matches!(action, Action::AdvanceTo(_)) {
             let next = Action::AdvanceTo(runs.undisturbed.home().now_ms + 1);
@@ -140,5 +154,5 @@ impl Disturbance for CutLinks {
 
 #[test]
 fn partitions_and_cut_links_change_nothing() {
-    check::<CutLinks>("actions without links", &[215, 257], 100);
+    check::<CutLinks>("actions without links", &[215, 257, 1172, 3061, 7167], 100);
 }

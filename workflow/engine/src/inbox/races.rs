@@ -1,18 +1,18 @@
 //! Lets the earlier event win when a token arrives at several events that have already occurred.
 //!
 //! Buffered messages come from different partitions, in any order. If a message or a timer may have an earlier rival, its
-//! instance catches up like a resumed one ([`super::resumption`]). Rivals are the events of the same element instance, of the
+//! instance catches up like a resumed one ([`super::release`]). Rivals are the events of the same element instance, of the
 //! scopes around it, and of the elements inside it, across call activities.
 //!
 //! A message that another partition has acknowledged may still be on its way. So an event first asks the partitions of
 //! its rivals, by opening their subscriptions again with the current time.
 
 use tidemill_model::ElementIndex;
-use tidemill_record::ValueType;
-use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, Value};
+use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
 
-use super::messages::{self, Subscriber};
-use super::{deferred_signals, partitions, resumption, subscriptions, suspension};
+use super::{BEFORE_EVENTS, Entry, Item, release, signals};
+use crate::behavior::messages::{self, Subscriber};
+use crate::behavior::{partitions, subscriptions};
 use crate::context::Context;
 use crate::limits::{AUTOMATIC_TIMER_MS_MIN, LOOPING_REPETITIONS, RELATED_ELEMENTS_MAX, RIVAL_ELEMENTS_MAX};
 use crate::state::{ProcessMessageSubscriptionRow, Search, State, SubscriptionState};
@@ -46,25 +46,22 @@ pub enum Kind {
 }
 
 impl Event {
-    /// The event of a deferral, if it is one and still has a receiver.
-    pub fn of_deferral(context: &Context<'_, '_, '_>, key: i64, value: &DeferralValue<'_>) -> Option<Self> {
-        let state = &*context.state;
-        let mut source = None;
-        let owner = match value.value_type {
-            ValueType::Timer => state.timer(key)?.element_instance_key,
-            ValueType::Signal if value.rank != suspension::DIVIDED => {
-                state
-                    .signal_subscription(*deferred_signals::receivers(context, value, 1).first()?)?
-                    .catch_event_instance_key
+    /// The event of an entry, if it is one and still has a receiver.
+    pub fn of_entry(context: &Context<'_, '_, '_>, entry: &Entry<'_>) -> Option<Self> {
+        let (state, Entry { key, instance: process_instance_key, occurred_at, .. }) =
+            (&*context.state, *entry);
+        let (owner, source) = match entry.item {
+            Item::Timer => (state.timer(key)?.element_instance_key, None),
+            Item::Signal(signal) => {
+                let receiver = *signals::receivers(context, process_instance_key, signal.value, 1).first()?;
+                (state.signal_subscription(receiver)?.catch_event_instance_key, None)
             }
-            ValueType::ProcessMessageSubscription if value.intent >= 0 => {
-                let message = ProcessMessageSubscriptionValue::take(value.payload).ok()?;
-                source = Some(message.subscription_partition_id);
-                message.element_instance_key
+            Item::Message { command, .. } => {
+                let message = ProcessMessageSubscriptionValue::take(command).ok()?;
+                (message.element_instance_key, Some(message.subscription_partition_id))
             }
             _ => return None,
         };
-        let DeferralValue { process_instance_key, occurred_at, .. } = *value;
         Some(Self { process_instance_key, owner, key, occurred_at, source, kind: Kind::Deferred })
     }
 
@@ -88,8 +85,9 @@ pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
     if !has_rivals || !takes_part(context, event.process_instance_key) {
         return false;
     }
-    if event.kind != Kind::Deferred {
-        resumption::catch_up(context, event.process_instance_key);
+    // An entry can be later than the mark of the catch-up during which it was added.
+    if event.kind != Kind::Deferred || !context.state.is_catching_up(event.process_instance_key) {
+        release::catch_up(context, event.process_instance_key);
     }
     for row_key in unanswered {
         let row: ProcessMessageSubscriptionRow<'_> =
@@ -125,13 +123,13 @@ fn defer_timers(context: &mut Context<'_, '_, '_>, timers: &[(i64, i64)]) {
     for &(_, key) in timers {
         let timer = context.state.timer(key).expect("it was just found");
         let (instance, occurred_at) = (timer.process_instance_key, timer.due_date - timer.delay);
-        suspension::defer_entity(context, instance, ValueType::Timer, key);
-        // A loop can create timers in the past forever. The mark counts the rounds that do not advance in time.
+        super::add_timer(context, instance, key);
+        // A loop can create timers in the past forever.
         let end_key = context.keys.upper_bound();
-        resumption::update_mark(context, instance, |mark| {
-            if key >= mark.target_key {
-                mark.attempt += i32::from(occurred_at <= mark.past_timer_at);
-                (mark.target_key, mark.past_timer_at) = (end_key, mark.past_timer_at.max(occurred_at));
+        super::update_mark(context, instance, |mark| {
+            if key >= mark.round_key {
+                mark.stalled_round_count += i32::from(occurred_at <= mark.past_timer_at);
+                (mark.round_key, mark.past_timer_at) = (end_key, mark.past_timer_at.max(occurred_at));
             }
         });
     }
@@ -141,7 +139,7 @@ fn defer_timers(context: &mut Context<'_, '_, '_>, timers: &[(i64, i64)]) {
 fn takes_part(context: &Context<'_, '_, '_>, key: i64) -> bool {
     !context.state.is_suspended(key)
         && !context.state.banned.contains(&key)
-        && suspension::shared_order(context, key).is_some()
+        && super::root_for(context.state, key).is_some()
 }
 
 fn subscription_keys(state: &State, owner: i64) -> impl Iterator<Item = (i64, u128)> {
@@ -165,6 +163,10 @@ fn remote_subscription<'c>(
 /// Some of the related open subscriptions whose partitions have not been asked since the event occurred.
 fn open_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, u128)> {
     let state = &*context.state;
+    #[cfg(feature = "sabotage")]
+    if context.config.skips_rivals {
+        return Vec::new();
+    }
     if state.process_subscriptions.is_empty() || context.config.partition_count == 1 && !state.has_grown() {
         return Vec::new();
     }
@@ -216,10 +218,10 @@ fn earlier_timers(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, i64)
         Kind::Message { is_local: false, interrupts: false, .. } => now_ms,
         _ => event.occurred_at.min(now_ms),
     };
-    let mark = state.shared_mark(event.process_instance_key);
+    let mark = super::mark(state, event.process_instance_key);
     let end_key = mark
-        .filter(|mark| mark.attempt >= LOOPING_REPETITIONS as i32)
-        .map_or(i64::MAX, |mark| mark.target_key);
+        .filter(|mark| mark.stalled_round_count >= LOOPING_REPETITIONS as i32)
+        .map_or(i64::MAX, |mark| mark.round_key);
     let owner_if_earlier = |(due_ms, key): (i64, i64)| {
         let timer = (due_ms <= due_max && key < end_key && key != event.key).then(|| state.timer(key))??;
         (due_ms - timer.delay < end_ms && takes_part(context, timer.process_instance_key))
@@ -246,7 +248,7 @@ fn has_local_rival(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
         return true;
     }
     // The owner has only just been activated, so its first elements stand for all.
-    resumption::has_steps(context, event.process_instance_key)
+    release::has_steps(context, event.process_instance_key)
         && context.state.subtree(event.owner).take(RELATED_ELEMENTS_MAX).any(|key| {
             let row = context.state.element(key).expect("a listed element exists");
             let element = (row.process_definition_key, ElementIndex(row.element_index as u32));
@@ -292,9 +294,9 @@ pub fn has_suspended_rival(context: &Context<'_, '_, '_>, event: Event) -> bool 
     // Called instances have higher keys than their callers.
     let if_earlier = |key: i64| {
         let (instance, occurred_at, ..) =
-            state.deferral_order.first_from((key, suspension::BEFORE_EVENTS + 1, i64::MIN, 0))?;
+            state.deferral_order.first_from((key, BEFORE_EVENTS + 1, i64::MIN, 0))?;
         let is_earlier = key > event.owner && instance == key && occurred_at < event.occurred_at;
-        (is_earlier && state.is_suspended(key) && suspension::shared_order(context, key).is_some())
+        (is_earlier && state.is_suspended(key) && super::root_for(context.state, key).is_some())
             .then_some(key)
     };
     !state
