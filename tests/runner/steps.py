@@ -398,6 +398,7 @@ def simulations() -> Iterator[Step]:
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 251), 4),
         ("job-policies", "--scenario job-policies --seconds 8", range(1, 2001), 20),
         ("waiting-polls", "--scenario waiting-polls --seconds 8", range(5, 65), 4),
+        ("races", "--scenario races --seconds 10", range(1, 301), 4),
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
     for name, arguments in long_runs.items():
@@ -408,6 +409,9 @@ def simulations() -> Iterator[Step]:
         yield Step(f"sabotage/{fault}", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"])
     arguments = "--sabotage skip-invalidation --scenario waiting-polls --seeds 1..21 --seconds 8"
     yield Step("sabotage/skip-invalidation", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"])
+    for fault in ("skip-rivals", "expire-early"):
+        arguments = f"--sabotage {fault} --scenario races --seeds 1..41 --seconds 10"
+        yield Step(f"sabotage/races/{fault}", ALL, ["nice", LAB, "sim", *arguments.split()], ["build"])
     fencing = ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog")
     for fault in (*fencing, "trust-own-clock", "skip-rewind", "skip-relay", "expire-early"):
         arguments = f"--sabotage {fault} --scenario surroundings --seeds 1..61 --seconds 15"
@@ -422,6 +426,7 @@ def simulations() -> Iterator[Step]:
     for name, tests, last, count in (
         ("processes", "random_processes::agreement", 20_000, 4),
         ("limits", "equivalence::limits", 20_000, 4),
+        ("partitions", "equivalence::transit", 20_000, 4),
         ("earlier-events", "earlier_events_model", 4_000, 2),
         ("suspensions", "equivalence::suspension", 4_000, 2),
         ("migrations", "equivalence::migration", 4_000, 2),

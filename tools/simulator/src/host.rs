@@ -304,6 +304,8 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
             inline_model_bytes_max: if swarm.defers_compilation { 0 } else { engine.inline_model_bytes_max },
             failing_on: Some(POISON.as_bytes()),
             #[cfg(feature = "sabotage")]
+            skips_rivals: tidemill_partition::is_removed("skip-rivals"),
+            #[cfg(feature = "sabotage")]
             repeats: tidemill_partition::sabotage::is_injected(
                 tidemill_partition::sabotage::InjectedFault::ApplyTwice,
             ),

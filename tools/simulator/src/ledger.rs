@@ -19,6 +19,7 @@ use tidemill_record::{
 use super::messages::{Correlations, operation_of};
 use super::models::Model;
 use super::policies::Policies;
+use super::races::Races;
 
 /// State of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,6 +132,8 @@ pub struct Ledger {
     pub failures: Vec<String>,
     /// The deliveries of messages.
     pub correlations: Correlations,
+    /// The events that instances have taken. Only a scenario that checks them has this.
+    pub races: Option<Races>,
     /// The job policies, and what they limit.
     pub policies: Policies,
     /// Name and partition of new events that are steps of a change of the cluster or its topics.
@@ -176,6 +179,9 @@ impl Ledger {
             self.correlations.take(partition, record).and_then(|()| self.policies.take(partition, record))
         {
             self.violate(partition, record, &what);
+        }
+        if let Some(races) = &mut self.races {
+            races.take(record);
         }
         if record.header.record_type != RecordType::Event {
             let is_activation = record.header.value_type == ValueType::ProcessInstance

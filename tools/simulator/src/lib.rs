@@ -60,6 +60,7 @@ mod messages;
 mod models;
 mod oracle;
 mod policies;
+mod races;
 mod relay;
 mod report;
 mod rng;

@@ -1,6 +1,7 @@
 //! Scenarios with several brokers. Each has one kind of fault between them, and the cluster must keep working.
 
 use super::{Proof, loss};
+use crate::races::Races;
 use crate::swarm::{FaultTimes, MS_NS, SECOND_NS, Swarm};
 use crate::trace::Trace;
 use crate::world::World;
@@ -9,7 +10,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::NetworkRates;
 
 /// Names and descriptions of the scenarios.
-pub const CLUSTER_SCENARIOS: [(&str, &str); 16] = [
+pub const CLUSTER_SCENARIOS: [(&str, &str); 17] = [
     ("cluster-calm", "three brokers without faults"),
     ("isolate-leader", "a leader is partitioned: the others serve, and it discards its uncommitted entries"),
     ("isolate-follower", "a follower is partitioned: the leader still serves"),
@@ -35,6 +36,7 @@ pub const CLUSTER_SCENARIOS: [(&str, &str); 16] = [
         "waiting-polls",
         "leaders change and connections break, with job policies: no job waits while a poll is open",
     ),
+    ("races", "brokers crash and links are cut while messages race with deadlines: the earliest event wins"),
 ];
 
 /// The scenarios that repeat one fault.
@@ -96,10 +98,37 @@ pub fn run(name: &str, plan: &Plan, trace: Trace) -> Outcome {
             act = super::waiting_polls::run;
             (none, |counts| counts.acknowledged)
         }
+        "races" => {
+            return races(plan, swarm, trace)
+                .with(name, |counts| counts.named.get("races").copied().unwrap_or(0));
+        }
         _ => return loss::run(name, plan, swarm, trace),
     };
     let world = World::new(plan.seed, Swarm { faults, ..swarm }, trace);
     run_world(world, |world| world.run_with(act)).with(name, proof)
+}
+
+fn races(plan: &Plan, mut swarm: Swarm, trace: Trace) -> Outcome {
+    swarm.faults = FaultTimes {
+        kill: 4 * SECOND_NS,
+        power_loss: 8 * SECOND_NS,
+        cut: 3 * SECOND_NS,
+        ..FaultTimes::default()
+    };
+    (swarm.partition_count, swarm.mix.publish) = (3, swarm.mix.create / 2);
+    if plan.seed.is_multiple_of(2) {
+        (swarm.delay_permille, swarm.loss_permille) = (300, 200);
+    }
+    // These instances would compete for messages, or be suspended.
+    (swarm.mix.buffered_messages, swarm.mix.policies, swarm.mix.poison_permille) = (0, 0, 0);
+    let mut world = World::new(plan.seed, swarm, trace);
+    world.oracle.ledger.races = Some(Races::default());
+    run_world(world, |world| {
+        world.run()?;
+        let count = world.oracle.ledger.races.as_ref().expect("it was set above").check()?;
+        world.counts.add_named("races", count);
+        Ok(())
+    })
 }
 
 /// The fault of a scenario.
