@@ -215,6 +215,11 @@ impl<'b, 'm> Log<'b, 'm> {
         RecordView::read(bytes).ok().map(|(view, _)| view)
     }
 
+    /// The encoded value of a written event.
+    pub fn value(&self, written: WrittenRecord) -> &[u8] {
+        &self.bytes(written)[HEADER_BYTES..]
+    }
+
     /// The bytes of a written record.
     pub fn bytes(&self, written: WrittenRecord) -> &[u8] {
         &self.out.bytes()[written.start..written.end]

@@ -101,6 +101,20 @@ impl<'a, T: Field<'a>> Field<'a> for List<'a, T> {
     }
 }
 
+impl<'a, T: crate::value::Value<'a>> List<'a, T> {
+    /// The encodings of the items.
+    pub fn encoded_values(self) -> impl Iterator<Item = &'a [u8]> {
+        let mut rest = self.bytes;
+        std::iter::from_fn(move || {
+            let (length, after) = rest.split_first_chunk()?;
+            let value;
+            (value, rest) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            Some(value)
+        })
+        .take(self.count as usize)
+    }
+}
+
 /// Appends an encoded value as a field of another value.
 pub fn put_nested<O: Out>(value: &[u8], out: &mut O) {
     out.put(&(value.len() as u32).to_le_bytes());

@@ -1,7 +1,7 @@
 //! Functions that several appliers of jobs use. They keep the indexes consistent.
 
-use tidemill_record::Document;
 use tidemill_record::value::{JobPlace, JobValue};
+use tidemill_record::{Document, Out, put_nested};
 
 use super::permit_accounts::{self, WaitingJob};
 use crate::state::{JobRow, JobState, State, prioritized_type};
@@ -11,6 +11,22 @@ use crate::table::text_hash_wide;
 pub fn put_job(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>) {
     let row = JobRow { state: job_state as i32, job: JobValue { variables: Document::EMPTY, ..*job } };
     state.undo.stage(&row);
+    put_staged(state, key, job_state, job);
+}
+
+/// Like [`put_job`], for a job whose encoding is at hand.
+pub fn put_encoded_job(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>, encoded: &[u8]) {
+    if job.variables != Document::EMPTY {
+        return put_job(state, key, job_state, job);
+    }
+    state.undo.stage_with(|row| {
+        row.put_signed(job_state as i64);
+        put_nested(encoded, row);
+    });
+    put_staged(state, key, job_state, job);
+}
+
+fn put_staged(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>) {
     let previous = IndexEntry::of_job(state, key);
     // This comes first, because any other row would replace the staged one.
     state.jobs.put_staged(&mut state.undo, key);
@@ -52,6 +68,11 @@ pub fn unindex(state: &mut State, key: i64) {
 pub fn remove_job(state: &mut State, key: i64) {
     let (job_state, place) = state.job_place(key).unwrap_or_else(|| panic!("job {key} ends once"));
     let (entry, element_instance_key) = (IndexEntry::new(job_state, &place), place.element_instance_key);
+    remove_known_job(state, key, entry, element_instance_key);
+}
+
+/// Like [`remove_job`], for a job whose row was read before.
+pub fn remove_known_job(state: &mut State, key: i64, entry: IndexEntry, element_instance_key: i64) {
     entry.remove(state, key, false);
     assert!(state.jobs.remove(&mut state.undo, &key), "job {key} ends once");
     set_job_of_element(state, element_instance_key, -1);
@@ -66,7 +87,7 @@ pub fn set_job_of_element(state: &mut State, element_instance_key: i64, job_key:
 
 /// The entry of a job in the index of its state.
 #[derive(Clone, Copy, Debug)]
-enum IndexEntry {
+pub enum IndexEntry {
     /// What finds it among the activatable jobs.
     Activatable(WaitingJob),
     /// The end of its activation, epoch ms.
@@ -77,7 +98,7 @@ enum IndexEntry {
 
 impl IndexEntry {
     /// The entry of a job in this state.
-    fn new(job_state: JobState, place: &JobPlace<'_>) -> Self {
+    pub fn new(job_state: JobState, place: &JobPlace<'_>) -> Self {
         match job_state {
             JobState::Activatable => Self::Activatable(WaitingJob {
                 job_type: text_hash_wide(place.job_type),
@@ -116,5 +137,29 @@ impl IndexEntry {
             }
             Self::Resting(until) => _ = state.backoffs.remove(&mut state.undo, (until, key)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tidemill_record::value::Value;
+
+    #[test]
+    fn an_encoded_job_gives_the_same_row() {
+        let job = JobValue { job_type: "ship", deadline: 5, business_id: "b", ..JobValue::default() };
+        let mut bytes = Vec::new();
+        job.put(&mut bytes);
+        let rows = [true, false].map(|is_encoded| {
+            let mut state = State::new();
+            state.begin_entry(1);
+            match is_encoded {
+                true => put_encoded_job(&mut state, 7, JobState::Activated, &job, &bytes),
+                false => put_job(&mut state, 7, JobState::Activated, &job),
+            }
+            assert!(state.deadlines.contains(&(5, 7)));
+            state.jobs.get(&7).expect("it was put there").to_vec()
+        });
+        assert_eq!(rows[0], rows[1]);
     }
 }

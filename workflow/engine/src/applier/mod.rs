@@ -103,6 +103,7 @@ use crate::definition::Definitions;
 use crate::instance::Instance;
 use crate::state::State;
 
+pub use job::{IndexEntry, put_encoded_job, remove_known_job};
 pub use job_created::add_job;
 pub use job_error_thrown::NO_CATCH_EVENT_FOUND;
 pub use job_permit::apply_item as apply_permit_item;

@@ -127,9 +127,10 @@ pub fn create(
     };
     keys::prepare(context, &mut value);
     let key = context.next_key();
-    context.event_with(key, ValueType::Job, JobIntent::Created, &value, |state| {
-        applier::add_job(state, key, &value)
-    });
+    let written = context.log.event(key, ValueType::Job, JobIntent::Created, &value);
+    if context.can_apply() {
+        applier::add_job(context.state, key, &value, context.log.value(written));
+    }
     push::publish(context, key, &value);
 }
 

@@ -6,9 +6,10 @@ use tidemill_record::{Document, JobBatchIntent, ValueType};
 
 use super::job_size::{create_size_incident, is_too_large};
 use super::{leases, task_listener_jobs};
+use crate::applier;
 use crate::context::Context;
 use crate::job_limits::{keys, wake_workers};
-use crate::state::{JobRow, LabelsRow, State};
+use crate::state::{JobRow, JobState, LabelsRow, State};
 use crate::table::text_hash_wide;
 
 /// Pushes an activatable job to a stream. Without a stream, notifies clients that a job of its type is available.
@@ -44,7 +45,7 @@ pub fn publish(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'
 
 /// Like [`publish`], for a job that has become activatable again.
 pub fn publish_again(context: &mut Context<'_, '_, '_>, job_key: i64) {
-    if context.can_apply() {
+    if !context.log.overflowed() {
         with_job(context, job_key, |context, job| publish(context, job_key, job));
     }
 }
@@ -130,8 +131,11 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     let stream_id = stream.stream_id;
     let frame = PushFrame { stream_id, job_key, job_kind: job.job_kind, job: &pushed };
     context.effects.frame(FrameKind::Push, &frame);
-    let written = context.log.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &value);
-    context.apply(written);
+    let _ = context.log.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &value);
+    if context.can_apply() {
+        let indexed = JobValue { deadline, variables: Document::EMPTY, ..*job };
+        applier::put_encoded_job(context.state, job_key, JobState::Activated, &indexed, &encoded);
+    }
     let deadlines = &context.state.deadlines;
     context
         .streams

@@ -5,6 +5,7 @@ use tidemill_record::value::{EncodedJobResult, JobCompletion, JobValue, Value};
 use tidemill_record::{Document, JobIntent, JobKind, RejectionType, ValueType};
 
 use super::{ad_hoc_job, decoded, job, task_listener_result};
+use crate::applier::{self, IndexEntry};
 use crate::behavior::{business_ids, events, submissions, transitions};
 use crate::bpmn;
 use crate::context::{Context, Outcome};
@@ -24,6 +25,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
     let (element_instance_key, kind) = (place.element_instance_key, place.job_kind);
+    let index_entry = IndexEntry::new(job_state, &place);
     if !place.lease_token.is_empty() {
         job::check_lease(context, "complete", lease_token, body)?;
     }
@@ -60,7 +62,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
                 .put(out);
         }
     });
-    context.apply(written);
+    if context.can_apply() {
+        applier::remove_known_job(context.state, key, index_entry, element_instance_key);
+    }
     context.respond(written);
     let Some(row) = context.state.element(element_instance_key) else { return Ok(()) };
     let definition =

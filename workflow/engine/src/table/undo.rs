@@ -177,6 +177,12 @@ impl Undo {
         value.put(&mut self.staged);
     }
 
+    /// Like [`Self::stage`], for a row that `put` appends to an empty buffer.
+    pub fn stage_with(&mut self, put: impl FnOnce(&mut Vec<u8>)) {
+        self.staged.clear();
+        put(&mut self.staged);
+    }
+
     /// Logs the previous row of a key.
     #[inline(always)]
     pub(super) fn log(&mut self, table: TableId, key: &KeyBytes, row: Option<&[u8]>) {
