@@ -81,7 +81,7 @@ fn arithmetic_on_durations_keeps_fractions_and_does_not_wrap() {
         (r#"@"PT10H" * 0.8"#, "PT8H"),
         (r#"@"PT3H" * (1 / 3)"#, "PT1H"),
         (r#"@"P1Y" * (1 / 3)"#, "P4M"),
-        (r#"@"PT1H" * 1e100"#, "null"),
+        (r#"@"PT1H" * 1e100"#, "failure: A date or a duration is out of range"),
         (r#"string(@"PT1S" / -8)"#, "-PT0.125S"),
         (r#"@"08:00:00+01:00" - @"10:00:00+01:00""#, "-PT2H"),
         (r#"time(@"2027-07-01T09:30:00@Europe/Berlin") > time("09:00:00@Europe/Berlin")"#, "true"),

@@ -5,8 +5,8 @@ use crate::decimal::Decimal;
 use crate::eval::Interpreter;
 use crate::temporal::{
     Date, LocalDateTime, LocalTime, Temporal, YearsMonthsDuration, Zone, ZonedDateTime, ZonedTime,
-    parse_date, parse_days_time, parse_local_date_time, parse_local_time, parse_years_months,
-    parse_zoned_date_time, parse_zoned_time,
+    has_form_of_duration, parse_date, parse_days_time, parse_local_date_time, parse_local_time,
+    parse_years_months, parse_zoned_date_time, parse_zoned_time,
 };
 use crate::value::Value;
 
@@ -191,17 +191,10 @@ fn nanos_of(second: &Decimal) -> i64 {
 fn duration<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinResult<'a> {
     match arguments {
         [Value::String(from)] => {
-            let parse = |text: &str| {
-                parse_years_months(text)
-                    .map(Temporal::YearsMonths)
-                    .or_else(|| parse_days_time(text).map(Temporal::DaysTime))
-            };
-            let value = parse(from);
-            let with_single_digits = || {
-                let runs = from.as_bytes().chunk_by(|a, b| a.is_ascii_digit() && b.is_ascii_digit());
-                String::from_iter(runs.map(|run| char::from(run[0])))
-            };
-            if value.is_none() && parse(&with_single_digits()).is_some() {
+            let value = parse_years_months(from)
+                .map(Temporal::YearsMonths)
+                .or_else(|| parse_days_time(from).map(Temporal::DaysTime));
+            if value.is_none() && has_form_of_duration(from) {
                 return fail(out_of_range());
             }
             temporal(value, || format!("Failed to parse duration from '{}'", &**from))

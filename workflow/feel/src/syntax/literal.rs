@@ -5,8 +5,8 @@ use super::parser::{ParseResult, Parser};
 use crate::budget;
 use crate::decimal::Decimal;
 use crate::temporal::{
-    Temporal, parse_at_literal, parse_date, parse_days_time, parse_local_date_time, parse_local_time,
-    parse_years_months, parse_zoned_date_time, parse_zoned_time,
+    Temporal, has_form_of_duration, parse_at_literal, parse_date, parse_days_time, parse_local_date_time,
+    parse_local_time, parse_years_months, parse_zoned_date_time, parse_zoned_time,
 };
 
 impl Parser<'_> {
@@ -83,7 +83,10 @@ impl<'s> Parser<'s> {
                 let text = self.raw_string()?;
                 if self.take(")") {
                     let value = read_temporal(name, text);
-                    return Ok(Some(self.push_temporal(value)));
+                    // The function reports a duration that is out of range.
+                    if value.is_some() || !has_form_of_duration(text) {
+                        return Ok(Some(self.push_temporal(value)));
+                    }
                 }
             }
             self.at = start;

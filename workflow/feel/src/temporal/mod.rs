@@ -21,6 +21,7 @@ pub use parse::{
     parse_at_literal, parse_date, parse_local_date_time, parse_local_time, parse_zoned_date_time,
     parse_zoned_time,
 };
+pub(crate) use parse_duration::has_form_of_duration;
 pub use parse_duration::{parse_days_time, parse_years_months};
 pub use zone::{OffsetSpan, Region, Zone};
 

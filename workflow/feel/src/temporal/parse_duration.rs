@@ -37,6 +37,13 @@ pub fn parse_days_time(text: &str) -> Option<DaysTimeDuration> {
     DaysTimeDuration::from_nanos(if negative { -nanos } else { nanos })
 }
 
+/// Whether a text would be a duration if its numbers were short enough.
+pub(crate) fn has_form_of_duration(text: &str) -> bool {
+    let runs = text.as_bytes().chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit());
+    let short = String::from_iter(runs.map(|run| char::from(run[0])));
+    parse_years_months(&short).is_some() || parse_days_time(&short).is_some()
+}
+
 fn start(text: &str) -> Option<(bool, &str)> {
     let negative = text.starts_with('-');
     let rest = text.strip_prefix('-').unwrap_or(text).strip_prefix('P')?;
