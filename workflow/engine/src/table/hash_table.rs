@@ -414,7 +414,11 @@ impl<K: Key> AnyTable for Table<K> {
     }
 
     fn release_unused_memory(&mut self) {
-        self.slab.release_free_chunks();
+        self.slab.release_sparse_chunks(self.slots.end() as usize, |relocate| {
+            for slot in 0..self.slots.end() {
+                self.slots.get_mut(slot).location.as_mut().map(&mut *relocate);
+            }
+        });
     }
 
     fn row_count(&self) -> usize {

@@ -6,10 +6,11 @@
 //! location  (chunk, offset); the class follows from the row's length
 //! ```
 //!
-//! The memory of a chunk is touched block by block. Free small blocks remain allocated until memory is short and their
-//! whole chunk is free. Free large blocks remain allocated up to [`LARGE_RETAINED_BYTES`], so that a constant load of
+//! The memory of a chunk is touched block by block. Free small blocks remain allocated until memory is short. Then rows
+//! move out of chunks that are mostly free. Free large blocks remain allocated up to [`LARGE_RETAINED_BYTES`], so that a constant load of
 //! large rows does not allocate. Further ones are released.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use tidemill_base::huge_pages::prefer_huge_pages;
 
@@ -24,6 +25,10 @@ const CHUNK_BLOCK_COUNT_FIRST: usize = 8;
 const LARGE_RETAINED_BYTES: usize = 4 << 20;
 /// A class with fewer free bytes keeps its free chunks.
 const RELEASED_FREE_BYTES_MIN: usize = 256 << 10;
+/// The size of the rows that one release moves, bytes. The rows of the last chunk can exceed it.
+const MOVED_BYTES_MAX: usize = 16 << 20;
+/// Moving rows has to free this much for each location that is searched, bytes.
+const FREED_BYTES_PER_LOCATION_MIN: usize = 16;
 const CLASS_COUNT: usize = class_of(BLOCK_BYTES_MAX) + 1;
 
 /// The location of a row.
@@ -169,29 +174,60 @@ impl Slab {
         }
     }
 
-    /// Releases the chunks of small blocks that hold no row. The time is linear in the number of chunks.
-    pub(super) fn release_free_chunks(&mut self) {
-        for (number, class) in self.classes[..class_of(LARGE_BYTES)].iter_mut().enumerate() {
-            let free_count: usize =
-                class.free_chunks.iter().map(|chunk| self.free[*chunk as usize].count as usize).sum();
-            if free_count * block_bytes(number) < RELEASED_FREE_BYTES_MIN {
+    /// The chunks of small blocks that are at least half free: their class, their number and their free bytes.
+    fn sparse_chunks(&self) -> Vec<(usize, u32, usize)> {
+        let mut sparse = Vec::new();
+        for (number, class) in self.classes[..class_of(LARGE_BYTES)].iter().enumerate() {
+            let free_bytes = |index: u32| self.free[index as usize].count as usize * block_bytes(number);
+            let chunks = class.free_chunks.iter().map(|&index| (number, index, free_bytes(index)));
+            if chunks.clone().map(|(.., bytes)| bytes).sum::<usize>() >= RELEASED_FREE_BYTES_MIN {
+                sparse.extend(
+                    chunks.filter(|&(_, index, bytes)| 2 * bytes >= self.chunks[index as usize].len()),
+                );
+            }
+        }
+        sparse
+    }
+
+    /// Releases chunks that are mostly free, and moves their rows. If there are such rows, `update` is called with a function
+    /// that it has to apply to the location of every row. It searches `location_count` places.
+    pub(super) fn release_sparse_chunks(
+        &mut self,
+        location_count: usize,
+        update: impl FnOnce(&mut dyn FnMut(&mut RowLocation)),
+    ) {
+        let sparse = self.sparse_chunks();
+        let may_move = sparse.iter().map(|(.., bytes)| bytes).sum::<usize>()
+            >= location_count * FREED_BYTES_PER_LOCATION_MIN;
+        let (mut released, mut moved_bytes) = (BTreeMap::new(), 0);
+        for (number, index, free_bytes) in sparse {
+            let row_bytes = self.chunks[index as usize].len() - free_bytes;
+            if row_bytes > 0 && (!may_move || moved_bytes >= MOVED_BYTES_MAX) {
                 continue;
             }
-            class.free_chunks.retain(|&index| {
-                let (chunk, free) = (&mut self.chunks[index as usize], &mut self.free[index as usize]);
-                if free.count as usize * block_bytes(number) < chunk.len() {
-                    return true;
-                }
-                if index == class.newest_chunk {
-                    class.unused_count = 0;
-                }
-                class.chunk_count -= 1;
-                self.touched_bytes -= std::mem::take(chunk).len();
-                free.count = 0;
-                self.vacant_chunks.push(index);
-                false
-            });
+            let (class, chunk) =
+                (&mut self.classes[number], std::mem::take(&mut self.chunks[index as usize]));
+            class.free_chunks.retain(|other| *other != index);
+            if index == class.newest_chunk {
+                class.unused_count = 0;
+            }
+            class.chunk_count -= 1;
+            self.free[index as usize].count = 0;
+            self.touched_bytes -= chunk.len();
+            moved_bytes += row_bytes;
+            released.insert(index, chunk);
         }
+        if moved_bytes > 0 {
+            let used_bytes = self.used_bytes;
+            self.used_bytes -= moved_bytes;
+            update(&mut |location| {
+                if let Some(chunk) = released.get(&location.chunk()) {
+                    *location = self.insert(&chunk[location.offset as usize..][..location.length as usize]);
+                }
+            });
+            assert_eq!(self.used_bytes, used_bytes, "every row of a released chunk was moved");
+        }
+        self.vacant_chunks.extend(released.into_keys());
     }
 
     fn block_mut(&mut self, location: RowLocation) -> &mut [u8] {
@@ -270,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn free_chunks_are_released_and_other_rows_stay() {
+    fn chunks_are_released_although_a_few_rows_remain_in_each() {
         let mut slab = Slab::new();
         let mut rows: Vec<(RowLocation, Vec<u8>)> = Vec::new();
         for round in 0..6usize {
@@ -279,9 +315,12 @@ mod tests {
                 rows.push((slab.insert(&row), row));
             }
             let peak = slab.bytes().1;
-            let kept = if round == 5 { 0 } else { 10 * round };
-            rows.drain(kept..).for_each(|(location, _)| slab.remove(location));
-            slab.release_free_chunks();
+            let mut numbers = 0..;
+            rows.extract_if(.., |_| numbers.next().unwrap() % 21 > 0 || round == 5)
+                .for_each(|(location, _)| slab.remove(location));
+            slab.release_sparse_chunks(rows.len(), |relocate| {
+                rows.iter_mut().for_each(|(at, _)| relocate(at))
+            });
             assert!(slab.bytes().1 < peak / 4, "round {round}: {:?} of {peak}", slab.bytes());
             rows.iter().for_each(|(location, row)| assert_eq!(slab.get(*location), row.as_slice()));
         }
