@@ -348,6 +348,8 @@ mod tests {
             "'standardLoopCharacteristics' is ignored",
         );
         expect(r#"<task id="a" startQuantity="2"/>"#, "'startQuantity' is ignored");
+        expect(r#"<task id="a" isForCompensation="1"/>"#, "'isForCompensation' is ignored unless");
+        expect(r#"<task id="a" isForCompensation="0"/>"#, "");
         expect(r#"<task id="a" startQuantity="1"><documentation>text</documentation></task>"#, "");
         expect(&(extended("") + &flow("a", "x", "approved")), "ignored ax: The condition");
         let accepted = format!(

@@ -74,6 +74,26 @@ const ASSUMED: [(&str, &str); 8] = [
     ("waitForCompletion", "true"),
 ];
 
+/// The Boolean attributes that the builder reads, with the value that it assumes unless they are `true` or `false`.
+const FLAGS: [(&str, &str); 7] = [
+    ("cancelActivity", "true"),
+    ("isForCompensation", "false"),
+    ("isInterrupting", "true"),
+    ("isSequential", "false"),
+    ("propagateAllChildVariables", "true"),
+    ("propagateAllParentVariables", "true"),
+    ("triggeredByEvent", "false"),
+];
+
+/// Whether an attribute has another meaning than the engine assumes. XML Schema has `1` and `0` for Booleans too.
+fn differs(assumptions: &[(&str, &str)], name: &str, value: &str) -> bool {
+    assumptions.iter().any(|&(known, assumed)| {
+        known == name
+            && assumed != value.trim()
+            && !matches!((assumed, value.trim()), ("true", "1") | ("false", "0"))
+    })
+}
+
 /// The unread XML of the executable processes, in document order.
 pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> {
     let processes = model
@@ -97,15 +117,17 @@ pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> 
                 }
             }
             open.extend(node.children.iter().rev());
-            let mut unread =
-                node.attributes.iter().filter(|it| it.namespace == Namespace::None && !it.is_read.get());
-            let differs = |name: &str, value: &str| {
-                ASSUMED.iter().any(|assumed| assumed.0 == name && assumed.1 != value)
-            };
-            if let Some(attribute) = unread.find(|it| differs(&it.name, &it.value))
-                && let Some(warning) =
-                    model.ignored_part(id, format!("The attribute '{}' is ignored", attribute.written), true)
-            {
+            let mut attributes = node.attributes.iter().filter(|it| it.namespace == Namespace::None);
+            let message = attributes.find_map(|it| {
+                let (name, value) = (&*it.name, &*it.value);
+                if !it.is_read.get() && differs(&ASSUMED, name, value) {
+                    return Some(format!("The attribute '{}' is ignored", it.written));
+                }
+                (!matches!(value, "true" | "false") && differs(&FLAGS, name, value)).then(|| {
+                    format!("The attribute '{}' is ignored unless it is 'true' or 'false'", it.written)
+                })
+            });
+            if let Some(warning) = message.and_then(|message| model.ignored_part(id, message, true)) {
                 return Some(warning);
             }
         }
@@ -203,6 +225,14 @@ fn unused_properties(
         (
             element.default_flow.is_some() && element.outgoing.len() > 1 && !chooses(element),
             "The default flow is always taken, like all others. Only exclusive and inclusive gateways choose flows",
+        ),
+        (
+            throws(EventType::Link) && !element.outgoing.is_empty(),
+            "The outgoing flows are ignored, because the token continues at the link's catch event",
+        ),
+        (
+            kind == EventSubProcess && process.element(element.scope).element_type == MultiInstanceBody,
+            "The multi-instance event sub-process is ignored, and never starts",
         ),
     ];
     let harmless = [
