@@ -347,3 +347,23 @@ fn a_message_starts_no_instance_while_an_earlier_subscription_is_in_transit() {
     assert_eq!(cluster.partitions[1].answers.len(), 2);
     assert_eq!(cluster.partitions[1].keys_of("MESSAGE_START_EVENT_SUBSCRIPTION", "CORRELATED").len(), 1);
 }
+
+#[test]
+fn a_message_that_a_suspended_instance_keeps_is_not_in_transit() {
+    let next = element("intermediateCatchEvent", "next", "", &message("item", "=key"));
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitions[0].deploy_bytes(&[file("p", &[path("start next end"), next])]);
+    cluster.deliver();
+    let instance = cluster.partitions[0].create("p", json!({"key": "a"}));
+    cluster.deliver();
+    cluster.partitions[0].command("PROCESS_INSTANCE", "SUSPEND", instance, &json!({}));
+    let value = json!({"name": "item", "correlationKey": "a", "timeToLive": 0});
+    cluster.partitions[1].command("MESSAGE", "PUBLISH", -1, &value);
+    assert!(cluster.partitions[1].engine.arrived_until_ms() < i64::MAX);
+    cluster.deliver();
+    assert!(cluster.partitions.iter().all(|it| it.engine.arrived_until_ms() == i64::MAX));
+    assert!(!cluster.partitions[0].is_completed(instance));
+    cluster.partitions[0].command("PROCESS_INSTANCE", "RESUME", instance, &json!({}));
+    cluster.deliver();
+    assert!(cluster.partitions[0].is_completed(instance));
+}

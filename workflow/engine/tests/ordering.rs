@@ -85,6 +85,42 @@ fn only_the_inputs_that_an_expensive_instance_may_receive_wait_for_it() {
 }
 
 #[test]
+fn a_message_starts_no_instance_in_place_of_an_expensive_one() {
+    let by_message = element("startEvent", "first", "", &message("paid", "=id")) + &path("first end1");
+    let paid = catch("paid", &message("paid", "=id"));
+    let harness =
+        &mut Harness::deployed(&[file("p", &[lines(), paid, path("start lines paid end"), by_message])]);
+    let instance = start_expensive(harness, "p");
+    assert!(!is_immediate(harness, "MESSAGE PUBLISH", -1, payment("large", HOUR_MS)));
+    harness.drain();
+    assert!(harness.is_completed(instance));
+    assert!(harness.keys_of("MESSAGE_START_EVENT_SUBSCRIPTION", "CORRELATED").is_empty());
+}
+
+#[test]
+fn the_gateway_does_not_repeat_a_request_that_has_waited_too_long() {
+    let harness = &mut Harness::deployed(&[busy()]);
+    start_expensive(harness, "busy");
+    let [job] = harness.keys_of("JOB", "CREATED").try_into().unwrap();
+    assert!(!is_immediate(harness, "JOB COMPLETE", job, json!({})));
+    assert!(!harness.engine.take_timed_out(harness.now_ms + HOUR_MS).unwrap().transient);
+}
+
+#[test]
+fn a_resumed_instance_takes_an_overdue_message_that_has_not_expired_yet() {
+    let events = catch("first", &message("paid", "=id")) + &catch("second", &message("paid", "=id"));
+    let harness = &mut Harness::deployed(&[file("p", &[events, path("start first second end")])]);
+    let instance = harness.create("p", json!({"id": "a"}));
+    harness.command("PROCESS_INSTANCE", "SUSPEND", instance, &json!({}));
+    for _ in 0..2 {
+        harness.command("MESSAGE", "PUBLISH", -1, &payment("a", 1_000));
+    }
+    harness.now_ms += 2_000;
+    harness.command("PROCESS_INSTANCE", "RESUME", instance, &json!({}));
+    assert!(harness.is_completed(instance));
+}
+
+#[test]
 fn a_cancellation_overtakes_an_expensive_instance_and_its_held_inputs() {
     let harness = &mut Harness::deployed(&[busy()]);
     let key = start_expensive(harness, "busy");

@@ -17,8 +17,10 @@ pub use leftover::{Classified, Leftover, Role, Subject, queue_of, root_of};
 pub use queue::{Group, Origin, Pause, Queue, Rank};
 pub use turns::Task;
 
+use crate::applier::Pending;
 use crate::loops::LoopWindow;
-use crate::state::State;
+use crate::state::{NumberRow, State};
+use crate::table::text_hash_wide;
 
 /// The queue of commands that belong to no process instance.
 pub const NO_INSTANCE: i64 = -1;
@@ -60,6 +62,8 @@ pub struct Backlog {
     subjects: BTreeSet<(Subject, i64)>,
     /// Whether queues are throttled after [`crate::limits::CONGESTED_RECORDS_MAX`] records.
     pub is_congested: bool,
+    /// The keys in `pending_subscriptions` whose message has reached a suspended instance. They are no longer in transit.
+    pub parked: BTreeSet<(i64, i64, u128, u8)>,
 }
 
 impl Backlog {
@@ -107,13 +111,20 @@ impl Backlog {
         !self.running.is_empty()
     }
 
-    /// When the first input occurred whose steps are still running, epoch ms.
-    pub fn running_since_ms(&self) -> Option<i64> {
+    /// For each group, when the first input occurred whose steps are still running, epoch ms.
+    pub fn running_since_ms(&self) -> impl Iterator<Item = (Group, i64)> {
         let next = |(group, _): &(Group, Rank)| {
             self.running.range((*group, Rank::of_input(u64::MAX))..).next().copied()
         };
         let firsts = std::iter::successors(self.running.first().copied(), next);
-        firsts.filter_map(|(_, rank)| Some(self.queue(rank.root)?.origin.at_ms)).min()
+        firsts.filter_map(|(group, rank)| Some((group, self.queue(rank.root)?.origin.at_ms)))
+    }
+
+    /// Notes that a command about a subscription is unanswered only because its instance is suspended.
+    pub fn park(&mut self, state: &State, pending: Pending, element: i64, message_name: &str) {
+        let (name, kind) = (text_hash_wide(message_name), pending as u8);
+        let sent: Option<NumberRow> = state.subscription_send_times.row(&(element, name, kind));
+        self.parked.extend(sent.map(|sent| (sent.number, element, name, kind)));
     }
 
     /// For each group, the last running queue before this rank.

@@ -63,7 +63,7 @@ pub fn next_for(
         let is_kept = |it: &MessageSubscriptionValue<'_>| {
             it.root_key >= 0
                 && deadline >= it.reached_at
-                && state.retained_messages.contains(&(instance_slot(it.root_key), *key))
+                && (is_buffered() || state.retained_messages.contains(&(instance_slot(it.root_key), *key)))
         };
         (is_in_time || subscription.is_some_and(is_kept) || state.retained_messages.contains(&(slot(), *key)))
             && !state.correlated.contains(&(*key, process))

@@ -10,6 +10,7 @@ use tidemill_record::{
 
 use super::messages::{self, Subscriber};
 use super::partitions;
+use crate::applier::Pending;
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::inbox::{self, BEFORE_EVENTS, Item, lag, release};
@@ -105,6 +106,25 @@ pub fn ask(
         &ProcessMessageSubscriptionValue { published_at: context.now_ms().max(event_at), ..*value },
     );
     send_create(context, &value);
+}
+
+/// Tells the partition of a message that its suspended instance has it, so that other messages do not wait for the response.
+/// If the command is lost, they wait until the next round of resending.
+pub fn park(
+    context: &mut Context<'_, '_, '_>,
+    value: &ProcessMessageSubscriptionValue<'_>,
+    message_key: i64,
+) {
+    context.backlog.park(context.state, Pending::Opening, value.element_instance_key, value.message_name);
+    let command = MessageSubscriptionValue { message_key, ..create_command(value) };
+    let (partition, command) = addressed(context.state, context.config, value, &command);
+    partitions::send(
+        context,
+        partition,
+        ValueType::MessageSubscription,
+        MessageSubscriptionIntent::Create,
+        &command,
+    );
 }
 
 /// Opens a subscription again on the partition of the message, which has closed it during a suspension.

@@ -15,6 +15,7 @@ const VERSIONS_MAX: usize = 256;
 #[derive(Debug)]
 pub struct Reach {
     throws_signals: bool,
+    uses_messages: bool,
     may_repeat_events: bool,
     /// The signal events that a running instance can wait for.
     signal_events: Box<[ElementIndex]>,
@@ -52,6 +53,7 @@ impl Reach {
             may_repeat_events: process.elements.iter().any(repeats)
                 || names.any(|name| name.static_value().is_none_or(|name| !seen.insert(name))),
             throws_signals: process.elements.iter().any(|it| it.signal.is_some() && throws(it)),
+            uses_messages: process.elements.iter().any(|it| it.message.is_some()),
             signal_events: all(&|it| it.signal.is_some() && !throws(it) && !starts(it)),
             calls: all(&|it| it.called_element.is_some()),
         }
@@ -92,6 +94,13 @@ impl Definition {
 }
 
 impl Definitions {
+    /// Whether the steps of an instance may lead to a message subscription, also in another instance. A definition that is not
+    /// cached may do so.
+    pub fn may_cause_subscription(&self, definition_key: i64) -> bool {
+        self.peek(definition_key)
+            .is_none_or(|it| it.reach.uses_messages || it.reach.throws_signals || !it.reach.calls.is_empty())
+    }
+
     /// Whether a token at an element of a definition may reach a buffered message or an overdue timer before it waits or leaves
     /// its scope. With `only_inside`, the question is about the tokens inside the element.
     pub fn may_reach_past_event(

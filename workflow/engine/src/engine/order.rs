@@ -228,17 +228,19 @@ impl Engine {
         }
     }
 
-    /// A message does not wait for an expensive instance if it has another receiver, or is buffered for long enough.
+    /// A message waits for an expensive instance only if it would otherwise be lost, or start an instance in its place.
     fn message_blocker(&mut self, message: Message<'_>, rank: Rank) -> Option<Task> {
         let receivers = self.receivers_of(message);
         let may_be_lost = receivers.is_empty()
             && message.time_to_live_ms < BUFFERED_MESSAGE_MS_MIN
             && startable(&self.state, message).next().is_none();
+        let awaits_expensive = may_be_lost || self.may_start_duplicate(message);
         let of_receiver = receivers.into_iter().find_map(|element| {
             let root = root_of(&self.state, self.state.element(element)?.process_instance_key);
             self.instance_blocker(root, rank)
         });
-        of_receiver.or_else(|| self.receiver_before(rank, Ability::TakeMessage(message.name), may_be_lost))
+        of_receiver
+            .or_else(|| self.receiver_before(rank, Ability::TakeMessage(message.name), awaits_expensive))
     }
 
     /// For each process, the element instance that would receive a message now. It may be on another partition.
@@ -255,21 +257,23 @@ impl Engine {
 
     /// Whether a message would start an instance of a process, although a running one may have subscribed to it before it arrived.
     pub(super) fn may_overtake_subscription(&mut self, message: Message<'_>, arrived_ms: i64) -> bool {
+        self.config.awaits_subscriptions
+            && self.expiry_until_ms() <= arrived_ms
+            && self.may_start_duplicate(message)
+    }
+
+    /// Whether a message would start an instance of a process whose running instances can wait for it too.
+    fn may_start_duplicate(&mut self, message: Message<'_>) -> bool {
         let state = &*self.state;
-        if !self.config.awaits_subscriptions
-            || self.expiry_until_ms() > arrived_ms
-            || message.correlation_key.is_empty()
-        {
-            return false;
-        }
-        startable(state, message).any(|(key, id)| {
-            self.definitions
-                .get(state, key)
-                .is_some_and(|definition| definition.may_await_message(message.name))
-                && !state
-                    .subscriptions_to(message.name, message.correlation_key)
-                    .any(|row| row.decoded().bpmn_process_id == id)
-        })
+        !message.correlation_key.is_empty()
+            && startable(state, message).any(|(key, id)| {
+                self.definitions
+                    .get(state, key)
+                    .is_some_and(|definition| definition.may_await_message(message.name))
+                    && !state
+                        .subscriptions_to(message.name, message.correlation_key)
+                        .any(|row| row.decoded().bpmn_process_id == id)
+            })
     }
 
     /// Earlier work that may throw a signal that an instance of this definition catches.

@@ -68,6 +68,9 @@ impl Engine {
         }
         if !self.has_unanswered() {
             self.resending.next_ms = i64::MAX;
+            if !self.backlog.parked.is_empty() {
+                self.backlog.parked.clear();
+            }
         } else {
             self.resending.next_ms =
                 self.resending.next_ms.min(timestamp.saturating_add(self.resend_interval_ms()));
@@ -123,6 +126,9 @@ impl Engine {
                 self.resend_distributions(now_ms, effects);
                 let until_ms = std::mem::replace(&mut self.transit.round_until_ms, i64::MAX);
                 self.transit.checked_until_ms = until_ms.min(now_ms.saturating_sub(RESEND_INTERVAL_MS));
+                self.backlog.parked.retain(|key| {
+                    key.0 >= self.transit.checked_until_ms && self.state.pending_subscriptions.contains(key)
+                });
                 (self.resending.cursor, self.resending.next_ms) =
                     (FIRST, now_ms.saturating_add(self.resend_interval_ms()));
                 return;

@@ -55,31 +55,45 @@ impl Engine {
         if self.is_at_rest() && self.state.pending_subscriptions.is_empty() {
             return i64::MAX;
         }
-        let (first, [earlier, later]) =
-            ((self.transit.checked_until_ms, i64::MIN, 0, 0), self.transit.delayed);
+        let [earlier, later] = self.transit.delayed;
         let unindexed =
             self.backlog.unindexed(&self.state).next().and_then(|at| self.state.pending_command(at));
+        let running = self.backlog.running_since_ms();
         let times = [
-            self.state
-                .pending_subscriptions
-                .first_from(first)
-                .map(|(sent_ms, ..)| sent_ms.min(earlier.0).min(later.0)),
-            self.backlog.running_since_ms(),
+            self.first_in_transit_ms().map(|sent_ms| sent_ms.min(earlier.0).min(later.0)),
+            running
+                .filter(|(group, _)| self.definitions.may_cause_subscription(group.definition_key))
+                .map(|(_, at_ms)| at_ms)
+                .min(),
             unindexed.map(|command| command.header.timestamp),
         ];
         times.into_iter().flatten().min().map_or(i64::MAX, |at_ms| at_ms - 1)
     }
 
+    /// When the oldest command in transit was sent.
+    fn first_in_transit_ms(&self) -> Option<i64> {
+        let (pending, parked) = (&self.state.pending_subscriptions, &self.backlog.parked);
+        let first = pending.first_from((self.transit.checked_until_ms, i64::MIN, 0, 0))?;
+        if !parked.contains(&first) {
+            return Some(first.0);
+        }
+        pending.range_from(first).find(|key| !parked.contains(key)).map(|(sent_ms, ..)| sent_ms)
+    }
+
     /// Notes the input of an entry, because its commands in transit are older than the time at which they are sent.
     pub(super) fn note_transit(&mut self, timestamp: i64) {
-        let first =
-            self.state.pending_subscriptions.first_from((self.transit.checked_until_ms, i64::MIN, 0, 0));
+        let first = self.first_in_transit_ms();
+        if !self.backlog.parked.is_empty() {
+            // The next search starts behind the parked commands.
+            let until_ms = first.unwrap_or(i64::MAX).min(timestamp).min(self.wall_clock_ms);
+            self.transit.checked_until_ms = self.transit.checked_until_ms.max(until_ms);
+        }
         let [earlier, later] = &mut self.transit.delayed;
         if self.origin.at_ms < timestamp {
             *later = (later.0.min(self.origin.at_ms), timestamp);
         }
         for _ in 0..2 {
-            if first.is_none_or(|(sent_ms, ..)| sent_ms > earlier.1) {
+            if first.is_none_or(|sent_ms| sent_ms > earlier.1) {
                 *earlier = std::mem::replace(later, NO_DELAY);
             }
         }

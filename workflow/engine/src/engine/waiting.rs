@@ -54,11 +54,12 @@ impl Engine {
         self.backlog.held.next_timeout().map(|(at_ms, _)| at_ms)
     }
 
-    /// Removes a command that has waited too long, so that it is not processed after its client has given up.
+    /// Removes a command that has waited too long, so that it is not processed after its client has given up. The
+    /// gateway must not repeat it, because it would then follow later requests.
     #[inline]
     pub fn take_timed_out(&mut self, now_ms: i64) -> Option<RefusalFrame<'static>> {
         let (_, id) = self.backlog.held.next_timeout().filter(|(at_ms, _)| *at_ms <= now_ms)?;
-        Some(self.backlog.refuse(id))
+        Some(RefusalFrame { transient: false, ..self.backlog.refuse(id) })
     }
 
     /// Removes all held inputs, because this replica stops processing. Returns the IDs of the requests, which can be repeated.

@@ -99,18 +99,24 @@ pub fn add_timer(context: &mut Context<'_, '_, '_>, instance: i64, key: i64) {
     add(context, instance, key, timer.due_date - timer.delay, Item::Timer);
 }
 
-/// Adds the current command, which correlates a message to a subscription.
-pub fn add_message(context: &mut Context<'_, '_, '_>, event: races::Event, message_key: i64, command: &[u8]) {
+/// Adds the current command, which correlates a message to a subscription. Returns false for a duplicate.
+pub fn add_message(
+    context: &mut Context<'_, '_, '_>,
+    event: races::Event,
+    message_key: i64,
+    command: &[u8],
+) -> bool {
     let races::Event { process_instance_key: instance, key, occurred_at, .. } = event;
     let was_unanswered = match entry(context.state, instance, key).map(|it| it.item) {
         // The command was sent again.
-        Some(Item::Message { message_key: known, .. }) if known == message_key => return,
+        Some(Item::Message { message_key: known, .. }) if known == message_key => return false,
         previous => matches!(previous, Some(Item::Unanswered { .. })),
     };
     add(context, instance, key, occurred_at, Item::Message { message_key, command });
     if was_unanswered {
         release::continue_if_unblocked(context, instance);
     }
+    true
 }
 
 /// Removes an entry that exists.

@@ -12,7 +12,7 @@ use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
 
 use super::{BEFORE_EVENTS, Entry, Item, release, signals};
 use crate::behavior::messages::{self, Subscriber};
-use crate::behavior::{partitions, subscriptions};
+use crate::behavior::{events, partitions, subscriptions};
 use crate::context::Context;
 use crate::limits::{AUTOMATIC_TIMER_MS_MIN, LOOPING_REPETITIONS, RELATED_ELEMENTS_MAX, RIVAL_ELEMENTS_MAX};
 use crate::state::{ProcessMessageSubscriptionRow, Search, State, SubscriptionState};
@@ -146,7 +146,7 @@ fn subscription_keys(state: &State, owner: i64) -> impl Iterator<Item = (i64, u1
     state.process_subscriptions.keys().range_from((owner, 0)).take_while(move |key| key.0 == owner)
 }
 
-/// The key and the value of a subscription in this state, if its messages are on another partition and it is not deferred.
+/// The key and the value of a subscription in this state, if it can take a message from another partition, and has no entry.
 fn remote_subscription<'c>(
     context: &'c Context<'_, '_, '_>,
     key: (i64, u128),
@@ -156,7 +156,8 @@ fn remote_subscription<'c>(
     let value = (row.state == wanted as i32).then(|| row.decoded())?;
     let is_wanted = !partitions::is_local_subscription(context, value.subscription_partition_id)
         && context.state.deferral(value.process_instance_key, row.key).is_none()
-        && takes_part(context, value.process_instance_key);
+        && takes_part(context, value.process_instance_key)
+        && events::can_trigger(context, value.element_instance_key);
     is_wanted.then_some((row.key, value))
 }
 

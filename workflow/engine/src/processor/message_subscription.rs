@@ -9,6 +9,7 @@ use tidemill_record::{
 };
 
 use super::decode;
+use crate::applier::Pending;
 use crate::behavior::messages::{self, Subscriber};
 use crate::behavior::{correlation_clients, partitions};
 use crate::context::{Context, Outcome, Rejected};
@@ -31,11 +32,22 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     if let Some(row) = context.state.message_subscription(value.element_instance_key, value.message_name) {
-        // The acknowledgement also says that no message waits.
-        if row.correlating {
-            messages::send_correlating(context, &value);
-        } else {
+        let sender = partition_of_key(value.process_instance_key) as i32;
+        if !row.correlating {
+            // The acknowledgement also says that no message waits.
             acknowledge_create(context, &value);
+        } else if value.message_key == row.decoded().message_key
+            && !partitions::is_local_subscription(context, sender)
+        {
+            // The command is from `subscriptions::park`.
+            context.backlog.park(
+                context.state,
+                Pending::Correlating,
+                value.element_instance_key,
+                value.message_name,
+            );
+        } else {
+            messages::send_correlating(context, &value);
         }
         let reason = format!(
             "Expected to open a new message subscription for element with key '{}' and message name '{}', \

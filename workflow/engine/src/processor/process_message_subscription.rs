@@ -193,7 +193,9 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             kind,
         };
         if is_suspended || is_catching_up || races::defer_rivals(context, event) {
-            inbox::add_message(context, event, value.message_key, body);
+            if inbox::add_message(context, event, value.message_key, body) && is_suspended && !is_local {
+                subscriptions::park(context, &subscription, value.message_key);
+            }
             return Ok(());
         }
     }

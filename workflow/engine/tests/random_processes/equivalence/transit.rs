@@ -154,5 +154,5 @@ impl Disturbance for CutLinks {
 
 #[test]
 fn partitions_and_cut_links_change_nothing() {
-    check::<CutLinks>("actions without links", &[215, 257, 1172, 3061, 7167], 100);
+    check::<CutLinks>("actions without links", &[215, 257, 1172, 3061, 7167, 10746], 100);
 }
