@@ -86,6 +86,18 @@ impl<'a> Model<'a> {
         list.map(|list| self.document.children(list, Namespace::Zeebe, name).collect()).unwrap_or_default()
     }
 
+    /// The ID in a reference to an error or an event definition, if there is no such target. The builder reads it as absent.
+    pub(crate) fn unknown_reference(&self, node: NodeId) -> Option<&str> {
+        match self.kind(node) {
+            "errorEventDefinition" => {
+                self.filled(node, "errorRef").filter(|_| self.referenced(node, "errorRef", "error").is_none())
+            }
+            "eventDefinitionRef" => Some(self.document.text(node))
+                .filter(|id| !self.resolve(id).is_some_and(|it| self.kind(it).ends_with("EventDefinition"))),
+            _ => None,
+        }
+    }
+
     /// The event definitions of an event, both nested and referenced ones.
     pub(crate) fn event_definitions(&self, event: NodeId) -> Vec<NodeId> {
         let mut found = Vec::new();

@@ -350,6 +350,15 @@ mod tests {
         expect(r#"<task id="a" startQuantity="2"/>"#, "'startQuantity' is ignored");
         expect(r#"<task id="a" isForCompensation="1"/>"#, "'isForCompensation' is ignored unless");
         expect(r#"<task id="a" isForCompensation="0"/>"#, "");
+        expect(
+            r#"<endEvent id="a"><eventDefinitionRef>typo</eventDefinitionRef></endEvent>"#,
+            "'typo' is ignored",
+        );
+        let caught = r#"<boundaryEvent id="b" attachedToRef="a"><errorEventDefinition errorRef="typo"/></boundaryEvent>"#;
+        expect(&(extended("") + caught), "'typo' is ignored");
+        let on_timer = r#"<subProcess id="a" triggeredByEvent="true"><startEvent id="t">
+            <timerEventDefinition><timeDuration>PT1H</timeDuration></timerEventDefinition></startEvent></subProcess>"#;
+        expect(&(on_timer.to_owned() + &flow("a", "x", "")), "cannot have sequence flows");
         expect(r#"<task id="a" startQuantity="1"><documentation>text</documentation></task>"#, "");
         expect(&(extended("") + &flow("a", "x", "approved")), "ignored ax: The condition");
         let accepted = format!(

@@ -106,6 +106,15 @@ pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> 
             let node = model.node(id);
             let is_known = node.namespace == Namespace::Bpmn
                 || node.namespace == Namespace::Zeebe && rules::is_known_extension(&node.name);
+            if let Some(reference) = model.unknown_reference(id) {
+                let message = format!(
+                    "The reference to '{reference:.100}' is ignored, because nothing of its kind has that ID"
+                );
+                match model.ignored_part(id, message, true) {
+                    None => continue,
+                    warning => return warning,
+                }
+            }
             if !is_known || DESCRIPTIVE.contains(&&*node.name) {
                 continue;
             }
@@ -233,6 +242,14 @@ fn unused_properties(
         (
             kind == EventSubProcess && process.element(element.scope).element_type == MultiInstanceBody,
             "The multi-instance event sub-process is ignored, and never starts",
+        ),
+        (
+            kind == EventSubProcess && !(element.incoming.is_empty() && element.outgoing.is_empty()),
+            "An event sub-process cannot have sequence flows, because only its start event starts it",
+        ),
+        (
+            kind == BoundaryEvent && !element.incoming.is_empty(),
+            "A boundary event cannot have incoming flows, because only its event triggers it",
         ),
     ];
     let harmless = [
