@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::common::bpmn::{boundary, flows};
 use crate::common::cluster::Cluster;
 use crate::common::harness::Harness;
-use crate::common::paths::{element, file, message, path, task};
+use crate::common::paths::{element, file, message, path, signal, task};
 use serde_json::{Value, json};
 
 /// A cluster in which these processes are deployed.
@@ -366,4 +366,65 @@ fn a_message_that_a_suspended_instance_keeps_is_not_in_transit() {
     cluster.partitions[0].command("PROCESS_INSTANCE", "RESUME", instance, &json!({}));
     cluster.deliver();
     assert!(cluster.partitions[0].is_completed(instance));
+}
+
+/// Five notes for a task are on the other partition, and another input follows before the links deliver anything.
+#[test]
+fn no_later_input_overtakes_the_messages_that_wait_on_another_partition() {
+    let model = [
+        task("work", ""),
+        boundary("note", "work", false, &message("note", "=key"), "end1"),
+        boundary("close", "work", true, &message("close", "=key"), "end2"),
+        boundary("recall", "work", true, &signal("recall"), "end3"),
+        path("start work end") + &path("end1") + &path("end2") + &path("end3"),
+    ];
+    for input in ["close", "recall", "work"] {
+        for situation in ["buffered", "published", "resumed"] {
+            let mut cluster = Cluster::new(2, 1);
+            cluster.partitions[0].deploy_bytes(&[file("p", &model)]);
+            cluster.deliver();
+            let publish = |cluster: &mut Cluster, name, count| {
+                for _ in 0..count {
+                    let value = json!({"name": name, "correlationKey": "a", "timeToLive": 60_000});
+                    cluster.partitions[1].command("MESSAGE", "PUBLISH", -1, &value);
+                }
+                cluster.partitions.iter_mut().for_each(|it| it.now_ms += 1);
+            };
+            publish(&mut cluster, "note", if situation == "buffered" { 5 } else { 0 });
+            let instance = cluster.partitions[0].create("p", json!({"key": "a"}));
+            if situation != "buffered" {
+                cluster.deliver();
+            }
+            if situation == "resumed" {
+                cluster.partitions[0].command("PROCESS_INSTANCE", "SUSPEND", instance, &json!({}));
+            }
+            publish(&mut cluster, "note", if situation == "buffered" { 0 } else { 5 });
+            if situation == "resumed" {
+                cluster.deliver();
+                cluster.partitions[0].command("PROCESS_INSTANCE", "RESUME", instance, &json!({}));
+            }
+            let job = cluster.partitions[0].keys_of("JOB", "CREATED")[0];
+            match input {
+                "close" => publish(&mut cluster, "close", 1),
+                "recall" => {
+                    _ = cluster.partitions[0].command(
+                        "SIGNAL",
+                        "BROADCAST",
+                        -1,
+                        &json!({"signalName": "recall"}),
+                    )
+                }
+                // A completion does not ask for messages that have only just been published.
+                _ if situation == "published" => continue,
+                _ => _ = cluster.partitions[0].command_only("JOB", "COMPLETE", job, &json!({})),
+            }
+            cluster.deliver();
+            assert!(cluster.partitions[0].is_completed(instance), "{input} {situation}");
+            assert_eq!(
+                correlations(&cluster, "p").len(),
+                5 + usize::from(input == "close"),
+                "{input} {situation}"
+            );
+        }
+    }
 }

@@ -315,6 +315,20 @@ impl Backlog {
         Ok(())
     }
 
+    /// Moves a command that is not a signal to the end of another place.
+    pub fn move_command(&mut self, id: u64, to: Place) {
+        let held = &mut self.held;
+        let command = held.commands.get_mut(&id).expect("the caller has found it");
+        let (from, bytes) =
+            (std::mem::replace(&mut command.place, to), HELD_COMMAND_BYTES + command.value.len());
+        let lane = held.lanes.get_mut(&from).expect("an input has a lane");
+        lane.inputs.retain(|input| *input != Held::Command(id));
+        lane.byte_count -= bytes;
+        held.lanes.entry(to).or_default().byte_count += bytes;
+        self.update_place(from);
+        self.hold(to, Held::Command(id));
+    }
+
     /// Holds a timer that a sweep has found.
     pub fn hold_swept(
         &mut self,

@@ -214,12 +214,17 @@ pub fn is_ended_by_scope(state: &State, row: &ElementRow) -> bool {
 
 /// Whether events can trigger an element instance: it is active, and no other event has ended it.
 pub fn can_trigger(context: &Context<'_, '_, '_>, element_instance_key: i64) -> bool {
-    let Some(row) = context.state.element(element_instance_key) else { return false };
+    is_triggerable(context.state, element_instance_key)
+}
+
+/// [`can_trigger`] outside of a command.
+pub fn is_triggerable(state: &State, element_instance_key: i64) -> bool {
+    let Some(row) = state.element(element_instance_key) else { return false };
     row.element_state() == ElementState::Activated
-        && !is_ended_by_scope(context.state, &row)
-        && context.state.first_trigger(element_instance_key).is_none_or(|_| {
+        && !is_ended_by_scope(state, &row)
+        && state.first_trigger(element_instance_key).is_none_or(|_| {
             // During a suspension, the end of a called process waits for its turn among the events.
-            context.state.first_deferral(row.process_instance_key).is_some()
-                && context.state.has_only_call_result(element_instance_key)
+            state.first_deferral(row.process_instance_key).is_some()
+                && state.has_only_call_result(element_instance_key)
         })
 }

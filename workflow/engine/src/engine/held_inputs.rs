@@ -10,7 +10,7 @@ use super::preemption::Abandons;
 use crate::backlog::{DueTimer, Held, IN_TRANSIT, Origin, Place, Rank, Task, TimerOwner, root_of};
 use crate::command::{Blocked, Command, Processed};
 use crate::effects::Effects;
-use crate::inbox;
+use crate::inbox::races;
 use crate::limits::LATE_TIMER_MS;
 use crate::log::Log;
 use crate::state::{Search, texts_hash};
@@ -44,7 +44,11 @@ impl Engine {
     ) -> Option<i64> {
         let may_start = matches!(command.value_type, ValueType::Message | ValueType::MessageCorrelation)
             && !self.state.message_starts_by_name.is_empty();
-        if self.is_at_rest() && !self.has_late_timers(now_ms) && !may_start {
+        if self.is_at_rest()
+            && !self.has_late_timers(now_ms)
+            && !may_start
+            && self.awaiting_root(command).is_none()
+        {
             return None;
         }
         self.find_lane(command, arrived_ms, now_ms)
@@ -64,6 +68,7 @@ impl Engine {
         let lane = lane_of(input, command, ticket);
         let is_blocked = self.hold_late_timers(input, command, now_ms).is_some()
             || self.backlog.held.first(lane).is_some()
+            || self.awaiting_root(command).is_some()
             || self.blocker(input, Rank::of_input(ticket)).is_some()
             || matches!(input, Input::Message(message) if self.may_overtake_subscription(message, arrived_ms));
         is_blocked.then_some(lane)
@@ -110,8 +115,11 @@ impl Engine {
         Some(Task::Lane(root))
     }
 
-    /// Whether a command would end a job or a user task whose deadline has passed, and waits for another partition.
-    pub(super) fn overtakes_deadline(&self, command: &Command<'_>, now_ms: i64) -> bool {
+    /// The root process instance of a command that would end a job or a user task, if it has to wait for another partition.
+    fn awaiting_root(&self, command: &Command<'_>) -> Option<i64> {
+        if self.state.pending_subscriptions.is_empty() {
+            return None;
+        }
         let state = &*self.state;
         let target = match (command.value_type, command.intent) {
             (ValueType::Job, intent)
@@ -123,19 +131,9 @@ impl Engine {
                 state.user_task(command.key).map(|task| task.element_instance_key)
             }
             _ => None,
-        };
-        let timers = target.into_iter().flat_map(|target| state.ancestry(target)).flat_map(|owner| {
-            std::iter::successors(state.timer_of_from(owner, i64::MIN), move |key| {
-                state.timer_of_from(owner, key + 1)
-            })
-        });
-        timers.filter_map(|key| Some((key, state.timer(key)?))).any(|(key, timer)| {
-            let instance = timer.process_instance_key;
-            timer.due_date <= now_ms - LATE_TIMER_MS
-                && state.deferral(instance, key).is_some()
-                && !state.is_suspended(instance)
-                && inbox::is_blocked(state, root_of(state, instance))
-        })
+        }?;
+        let instance = state.element(target)?.process_instance_key;
+        races::awaits_other_partition(state, target, instance).then(|| root_of(state, instance))
     }
 
     /// Describes a root process instance if its due timer has to be held.
@@ -150,6 +148,14 @@ impl Engine {
     pub(super) fn run_held(&mut self, lane: i64, log: &mut Log<'_, '_>, effects: &mut Effects) -> Processed {
         let input = self.backlog.held.first(lane).expect("a scheduled lane has an input");
         let result = match input {
+            // The response from the other partition must not wait behind it.
+            Held::Command(id)
+                if lane >= 0 && self.awaiting_root(&self.backlog.held.command(id).command()).is_some() =>
+            {
+                self.end_entry(log);
+                self.backlog.move_command(id, Place::Lane(-id.cast_signed()));
+                return Processed::Blocked(Blocked::Steps);
+            }
             Held::Command(id) => self.run_held_command(id, log, effects),
             Held::Timer { timer, ticket, .. } => self
                 .run_held_timer(lane, timer, ticket, log, effects)
@@ -188,6 +194,7 @@ impl Engine {
                         self.state.shown_time().at(held.arrival.at_ms),
                     );
                 }
+                (Input::Instance(_), None) => blocker = self.awaiting_root(&command).map(Task::Queue),
                 (Input::Signal(_), Some(Task::Queue(root)))
                     if self.backlog.queue(root).is_some_and(|it| it.is_expensive()) =>
                 {

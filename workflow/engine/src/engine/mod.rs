@@ -284,9 +284,6 @@ impl Engine {
         {
             return Err(refusal);
         }
-        if !self.state.deferral_heads.is_empty() && self.overtakes_deadline(command, log.timestamp) {
-            return Err(Place::Lane(command.key).refusal(command.request_id));
-        }
         if dry_run::is_planned(command) {
             self.run_planned(command, log, effects);
         } else if command.value_type != ValueType::ProcessMessageSubscription

@@ -16,6 +16,7 @@ pub use entry::{BEFORE_EVENTS, Entry, Item, Mark, Release};
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{DeferralIntent, ValueType};
 
+use crate::backlog::{Task, root_of};
 use crate::context::Context;
 use crate::state::State;
 
@@ -72,6 +73,14 @@ pub fn root_for(state: &State, instance: i64) -> Option<i64> {
     match state.next_deferral(instance) {
         Some((key, row)) => Entry::of(key, row).root,
         None => Some(state.outermost_instance(instance)),
+    }
+}
+
+/// Lets the completions in a call hierarchy check again whether they [wait](races::awaits_other_partition).
+#[inline]
+pub fn wake_completions(context: &mut Context<'_, '_, '_>, instance: i64) {
+    if context.backlog.held.has_lanes() {
+        context.backlog.turns.wake(Task::Queue(root_of(context.state, instance)));
     }
 }
 

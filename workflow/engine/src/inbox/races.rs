@@ -11,6 +11,7 @@ use tidemill_model::ElementIndex;
 use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
 
 use super::{BEFORE_EVENTS, Entry, Item, release, signals};
+use crate::applier::Pending;
 use crate::behavior::messages::{self, Subscriber};
 use crate::behavior::{events, partitions, subscriptions};
 use crate::context::Context;
@@ -28,7 +29,7 @@ pub struct Event {
     pub key: i64,
     /// When it occurred, epoch ms.
     pub occurred_at: i64,
-    /// The partition of a message. That one sends its messages in order, so it need not be asked.
+    /// The partition of a message. That one sends the first message of each subscription in order.
     pub source: Option<i32>,
     /// Its kind.
     pub kind: Kind,
@@ -39,6 +40,8 @@ pub struct Event {
 pub enum Kind {
     /// A timer that has become due.
     Timer,
+    /// A signal that has reached a subscription.
+    Signal,
     /// A message that has arrived. Its key orders the messages of one millisecond.
     Message { key: i64, is_local: bool, interrupts: bool },
     /// An event that is next in the order of a catch-up.
@@ -67,7 +70,7 @@ impl Event {
 
     /// Whether the last answer for a subscription leaves open that it has an earlier message.
     fn may_follow_message_of(self, subscription: &ProcessMessageSubscriptionValue<'_>) -> bool {
-        self.source != Some(subscription.subscription_partition_id)
+        (self.source != Some(subscription.subscription_partition_id) || !subscription.interrupting)
             && subscriptions::asked_at(subscription) < self.occurred_at
     }
 
@@ -81,8 +84,11 @@ impl Event {
 pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
     let (mut unanswered, timers) = (unanswered_subscriptions(context, event), earlier_timers(context, event));
     unanswered.extend(open_subscriptions(context, event));
-    let has_rivals = !unanswered.is_empty() || !timers.is_empty() || has_local_rival(context, event);
-    if !has_rivals || !takes_part(context, event.process_instance_key) {
+    let has_rivals = !unanswered.is_empty()
+        || !timers.is_empty()
+        || has_local_rival(context, event)
+        || may_have_successor(context, event);
+    if !has_rivals || !takes_part(context.state, event.process_instance_key) {
         return false;
     }
     // An entry can be later than the mark of the catch-up during which it was added.
@@ -136,10 +142,8 @@ fn defer_timers(context: &mut Context<'_, '_, '_>, timers: &[(i64, i64)]) {
 }
 
 /// Whether a process instance can catch up with the rest of its call hierarchy.
-fn takes_part(context: &Context<'_, '_, '_>, key: i64) -> bool {
-    !context.state.is_suspended(key)
-        && !context.state.banned.contains(&key)
-        && super::root_for(context.state, key).is_some()
+fn takes_part(state: &State, key: i64) -> bool {
+    !state.is_suspended(key) && !state.banned.contains(&key) && super::root_for(state, key).is_some()
 }
 
 fn subscription_keys(state: &State, owner: i64) -> impl Iterator<Item = (i64, u128)> {
@@ -156,7 +160,7 @@ fn remote_subscription<'c>(
     let value = (row.state == wanted as i32).then(|| row.decoded())?;
     let is_wanted = !partitions::is_local_subscription(context, value.subscription_partition_id)
         && context.state.deferral(value.process_instance_key, row.key).is_none()
-        && takes_part(context, value.process_instance_key)
+        && takes_part(context.state, value.process_instance_key)
         && events::can_trigger(context, value.element_instance_key);
     is_wanted.then_some((row.key, value))
 }
@@ -175,7 +179,7 @@ fn open_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, 
         state.ancestry(event.owner).chain(state.subtree(event.owner).skip(1).take(RIVAL_ELEMENTS_MAX));
     let is_outdated = |key: &(i64, u128)| {
         remote_subscription(context, *key, SubscriptionState::Created)
-            .is_some_and(|(_, value)| event.may_follow_message_of(&value))
+            .is_some_and(|(own, value)| own != event.key && event.may_follow_message_of(&value))
     };
     owners
         .flat_map(|owner| subscription_keys(state, owner))
@@ -211,7 +215,7 @@ fn unanswered_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<
 fn earlier_timers(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, i64)> {
     let (state, now_ms) = (&*context.state, context.now_ms());
     let due_max = now_ms.saturating_add(AUTOMATIC_TIMER_MS_MIN);
-    if state.due_timers.first().is_none_or(|(due_ms, _)| due_ms > due_max) {
+    if event.kind == Kind::Signal || state.due_timers.first().is_none_or(|(due_ms, _)| due_ms > due_max) {
         return Vec::new();
     }
     let end_ms = match event.kind {
@@ -225,12 +229,38 @@ fn earlier_timers(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, i64)
         .map_or(i64::MAX, |mark| mark.round_key);
     let owner_if_earlier = |(due_ms, key): (i64, i64)| {
         let timer = (due_ms <= due_max && key < end_key && key != event.key).then(|| state.timer(key))??;
-        (due_ms - timer.delay < end_ms && takes_part(context, timer.process_instance_key))
+        (due_ms - timer.delay < end_ms && takes_part(context.state, timer.process_instance_key))
             .then_some(timer.element_instance_key)
     };
     let due = state.due_timers.range_from((i64::MIN, i64::MIN)).take_while(|(due_ms, _)| *due_ms <= due_max);
     let search = event.search(context, context.config.work.releases_per_command);
     state.related(search, due, |owner| state.scheduled_timers(owner), owner_if_earlier)
+}
+
+/// Whether further messages may have been buffered with this one. Another partition sends them one at a time, and later inputs
+/// have to wait for the last.
+fn may_have_successor(context: &Context<'_, '_, '_>, event: Event) -> bool {
+    let state = &*context.state;
+    matches!(event.kind, Kind::Message { is_local: false, interrupts: false, .. })
+        && subscription_keys(state, event.owner)
+            .filter_map(|key| state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&key))
+            .any(|row| row.key == event.key && event.occurred_at < row.decoded().reached_at)
+}
+
+/// Whether the completion of an element has to wait until another partition has sent its buffered messages.
+pub fn awaits_other_partition(state: &State, element: i64, instance: i64) -> bool {
+    let is_unanswered = |key: (i64, u128)| {
+        state.subscription_send_times.contains(&(key.0, key.1, Pending::Opening as u8))
+            && state.process_subscriptions.row(&key).is_some_and(|row: ProcessMessageSubscriptionRow<'_>| {
+                let instance = row.decoded().process_instance_key;
+                state.deferral(instance, row.key).is_none()
+                    && takes_part(state, instance)
+                    && events::is_triggerable(state, key.0)
+            })
+    };
+    takes_part(state, instance)
+        && (super::is_blocked(state, state.outermost_instance(instance))
+            || state.ancestry(element).flat_map(|owner| subscription_keys(state, owner)).any(is_unanswered))
 }
 
 /// A message from this partition arrives in a follow-up command, so it can overtake other steps and the events that they reach.
@@ -265,7 +295,7 @@ fn next_local_message(
     let subscription = row.decoded();
     if row.state == SubscriptionState::Deleting as i32
         || !partitions::is_local_subscription(context, subscription.subscription_partition_id)
-        || !takes_part(context, subscription.process_instance_key)
+        || !takes_part(context.state, subscription.process_instance_key)
     {
         return None;
     }

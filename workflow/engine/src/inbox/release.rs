@@ -55,6 +55,7 @@ fn inbox_of(context: &Context<'_, '_, '_>, instance: i64) -> i64 {
 
 /// A process instance is suspended or ends. The rest of its call hierarchy may have waited for it.
 pub fn leave_order(context: &mut Context<'_, '_, '_>, instance: i64) {
+    super::wake_completions(context, instance);
     let inbox = inbox_of(context, instance);
     let has_others = inbox != instance || context.state.is_suspended(inbox);
     if has_others && super::next(context.state, inbox).is_some() {
@@ -69,6 +70,7 @@ pub fn request(context: &mut Context<'_, '_, '_>, inbox: i64, release: Release<'
 
 /// No message waits for a subscription, or it was closed.
 pub fn subscription_settled(context: &mut Context<'_, '_, '_>, instance: i64, key: i64) {
+    super::wake_completions(context, instance);
     if super::entry(context.state, instance, key).is_some_and(|it| matches!(it.item, Item::Unanswered { .. }))
     {
         super::remove(context, instance, key);

@@ -119,6 +119,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
     let instance_key = subscription.process_instance_key;
+    inbox::wake_completions(context, instance_key);
     if state == SubscriptionState::Deleting || !events::can_trigger(context, value.element_instance_key) {
         let how = if state == SubscriptionState::Deleting {
             "it is already closing"

@@ -10,6 +10,7 @@ use super::decode;
 use crate::behavior::idempotency::events::{Request, check};
 use crate::behavior::{distribute, events, start_events};
 use crate::context::{Context, Outcome};
+use crate::inbox::{races, signals};
 use crate::instance::Instance;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -91,8 +92,19 @@ fn trigger(
     } else if events::can_trigger(context, instance_key) {
         let row = context.state.element(instance_key).expect("checked before");
         let key = row.process_instance_key;
-        if context.state.is_suspended(key) || context.state.is_catching_up(key) {
-            return crate::inbox::signals::defer(context, key, subscription_key, signal);
+        let occurrence = races::Event {
+            process_instance_key: key,
+            owner: instance_key,
+            key: subscription_key,
+            occurred_at: context.now_ms(),
+            source: None,
+            kind: races::Kind::Signal,
+        };
+        if context.state.is_suspended(key)
+            || context.state.is_catching_up(key)
+            || races::defer_rivals(context, occurrence)
+        {
+            return signals::defer(context, key, subscription_key, signal);
         }
         let instance = Instance::from_row(&definition, instance_key, &row);
         events::trigger(context, &instance, event.index, signal.variables.0);
