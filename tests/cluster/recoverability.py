@@ -151,6 +151,9 @@ def only_backup():
         broker = site.primary(partitions=1)
         for backup in (1, 2):
             broker.run("backup", "create", backup)
+        # The broker may have made a first backup for the log archive before these.
+        for automatic in set(backup_ids(broker)) - {1, 2}:
+            broker.run("backup", "delete", automatic)
         contains(broker.run("backup", "list").stdout, "CLUSTER ID", broker.health()["cluster_id"])
         same(on_terminal(broker, "n", "backup", "delete", 1).returncode, 0)
         same(on_terminal(broker, "n", "backup", "delete", 2).returncode, 1)
