@@ -198,7 +198,8 @@ fn send_unexported(
     let (mut reader, first_index) = (source.journal.reader(), source.first_unexported);
     let lagging = |error: BackupError| match error.is_local() {
         true => BackupError::local(format!(
-            "cannot back up the records that a lagging sink needs; let it catch up, or give them up with `tidemill sinks skip`: {error}"
+            "cannot back up the records that a lagging sink needs; let it catch up, or give them up with \
+             `tidemill sinks skip`: {error}"
         )),
         false => error,
     };

@@ -255,7 +255,7 @@ impl Engine {
         receivers.into_values().collect()
     }
 
-    /// Whether a message would start an instance of a process, although a running one may have subscribed to it before it arrived.
+    /// Whether a message would start an instance of a process, although a running one may have subscribed to it earlier.
     pub(super) fn may_overtake_subscription(&mut self, message: Message<'_>, arrived_ms: i64) -> bool {
         self.config.awaits_subscriptions
             && self.expiry_until_ms() <= arrived_ms

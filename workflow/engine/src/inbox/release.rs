@@ -1,4 +1,4 @@
-//! An instance that catches up takes the entries of its inbox one at a time, so that it follows the path that it would have taken.
+//! An instance that catches up takes the entries of its inbox one at a time, and so follows the path it would have taken.
 //!
 //! - Messages are buffered on other partitions. Each subscription that the instance opens is therefore an entry, until that
 //!   partition has responded.

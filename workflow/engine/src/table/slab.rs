@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The memory of a chunk is touched block by block. Free small blocks remain allocated until memory is short. Then rows
-//! move out of chunks that are mostly free. Free large blocks remain allocated up to [`LARGE_RETAINED_BYTES`], so that a constant load of
-//! large rows does not allocate. Further ones are released.
+//! move out of chunks that are mostly free. Free large blocks remain allocated up to [`LARGE_RETAINED_BYTES`],
+//! so that a constant load of large rows does not allocate. Further ones are released.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

@@ -142,13 +142,15 @@ async fn delete(
         // The first check disturbs no client. Only the second one is conclusive, because no record can follow it.
         let has_sinks = check_deletion(&state, &topic, &contents, is_forced).await?;
         if has_sinks || !is_forced {
-            let closing = std::time::Instant::now();
+            let closing_ns = state.config.clock.monotonic_ns();
             contents = count_contents(&principal, &topic, &CloseForDeletion {}).await;
             if let Err(error) = &contents {
                 return Err(refusal(name, format_args!("a partition cannot be closed ({error}); try again")));
             }
             check_deletion(&state, &topic, &contents, is_forced).await?;
-            if closing.elapsed().as_secs() > CloseForDeletion::SECONDS / 2 {
+            if (state.config.clock.monotonic_ns() - closing_ns) / 1_000_000_000
+                > CloseForDeletion::SECONDS / 2
+            {
                 return Err(refusal(name, "its partitions have responded too slowly; try again"));
             }
         }

@@ -7,8 +7,8 @@
 //! The leader of partition 1 archives the changes before it marks a time as covered. `INDEX` is the end of its log after it has
 //! learned of them. A backup with a later cut lists the documents later, and so needs none of these objects.
 //!
-//! `BEFORE-COUNT` is the [`Tally`] of the previous round with changes, and the mark has that of the last one. Together they reveal
-//! a missing object.
+//! `BEFORE-COUNT` is the [`Tally`] of the previous round with changes, and the mark has that of the last one. Together they
+//! reveal a missing object.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;

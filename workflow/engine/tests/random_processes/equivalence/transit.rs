@@ -2,7 +2,8 @@
 //!
 //! One run has one partition and no limits. The other has three partitions and shrunk limits, and its links are cut while a
 //! client continues: it publishes a message right after another request, or just before a deadline. The commands in transit are
-//! then delivered, or are lost in a change of leaders. A case ends early if the runs differ where [`super::unspecified`] allows it.
+//! then delivered, or are lost in a change of leaders. A case ends early if the runs differ where [`super::unspecified`]
+//! allows it.
 
 use tidemill_engine::{EngineConfig, WorkLimits};
 
