@@ -75,14 +75,14 @@ impl Partition {
         None
     }
 
-    /// Makes a command wait for what has blocked it.
+    /// Holds a blocked command, and starts to load the rows or the model that it needs.
     pub(crate) fn postpone(&mut self, command: &Command<'_>, arrival: &Arrival, blocked: Blocked) {
         let engine = &self.state.engine;
         let gate = match blocked {
             Blocked::Steps => return,
             Blocked::Preempted => Gate::Pause(0),
             Blocked::Parsing => Gate::Parser,
-            // A command without an entity has a gate of its own.
+            // A command without an entity gets a unique negative key, so that no other command waits for it.
             Blocked::Rows(_) | Blocked::Model(_) => {
                 Gate::Entity(command.subject().unwrap_or(-self.spill.waiting.next_number().cast_signed()))
             }

@@ -134,7 +134,7 @@ pub struct Partition {
     pub(crate) loss: LossFile,
     /// When it started to transfer leadership in order to stop, monotonic ns. It accepts no commands afterward.
     pub(crate) leaving_since_ns: Option<u64>,
-    /// It writes no records before this time, because its topic is about to be deleted, monotonic ns.
+    /// The leader writes no records before this time, because its topic is about to be deleted, monotonic ns.
     pub(crate) closed_until_ns: u64,
     /// The index of the last entry of a forced recovery; 0 until it is appended.
     pub(crate) forced_at: u64,

@@ -34,7 +34,7 @@ enum Winner {
 #[derive(Debug)]
 struct Instance {
     created_ms: i64,
-    /// What it waits for, and since when.
+    /// The address and the creation time of its first subscription.
     subscription: Option<(Address, i64)>,
     winner: Option<Winner>,
 }

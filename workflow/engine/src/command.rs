@@ -73,7 +73,7 @@ pub enum Processed {
     Blocked(Blocked),
 }
 
-/// What work has to wait for.
+/// The reason why a command or internal work is blocked.
 #[derive(Debug)]
 pub enum Blocked {
     /// Earlier steps. The engine holds the command, and [`crate::Engine::next_pending`] returns it in its turn.

@@ -150,7 +150,7 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// One without a specific cause.
+    /// Creates a rejection without a specific cause.
     pub fn new(kind: RejectionType, reason: impl Into<String>) -> Self {
         Self { kind, cause: RejectionCause::Other, job_key: -1, reason: reason.into() }
     }
@@ -160,7 +160,7 @@ impl Rejection {
         Self { cause, ..self }
     }
 
-    /// Its part of a response.
+    /// Returns a response in which only the fields of the rejection are set.
     pub fn frame(&self) -> AnswerFrame<'_> {
         let Self { kind: rejection_type, cause, job_key, ref reason } = *self;
         AnswerFrame { rejection_type, cause, job_key, message: reason, ..AnswerFrame::default() }

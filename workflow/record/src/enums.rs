@@ -66,7 +66,7 @@ named_enum! {
 }
 
 named_enum! {
-    /// What a client has to know about a rejection beyond its type. Only responses have it.
+    /// The specific cause of a rejection. It is sent in responses, and is not stored in the log.
     RejectionCause {
         Other = 0 "OTHER", FormDataChanged = 1 "FORM_DATA_CHANGED", FormRuleViolated = 2 "FORM_RULE_VIOLATED",
         UserExcluded = 3 "USER_EXCLUDED", IdempotencyKeyReused = 4 "IDEMPOTENCY_KEY_REUSED",

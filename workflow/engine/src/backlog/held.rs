@@ -35,7 +35,7 @@ pub struct TimerOwner {
 /// The gRPC status code.
 const RESOURCE_EXHAUSTED: i32 = 8;
 
-/// What commands wait for outside the engine.
+/// A condition outside the engine that commands wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gate {
     /// The rate of new instances.
@@ -60,7 +60,7 @@ impl Gate {
 /// Where an input waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
-    /// That of a root process instance has its key.
+    /// The lane of a root process instance has the key of that instance. Other lanes have negative keys.
     Lane(i64),
     /// Gates come after all lanes.
     Gate(Gate),
@@ -84,7 +84,7 @@ impl Place {
     }
 }
 
-/// What a command keeps while it waits.
+/// The arrival times and the parsed resources of a command. They are retained while it is held.
 #[derive(Clone, Debug)]
 pub struct Arrival {
     /// When it reached the partition, epoch ms.
@@ -96,7 +96,7 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// That of a new command.
+    /// Creates the arrival of a command that has not been parsed.
     #[inline]
     pub fn at(at_ms: i64, sent_ns: i64) -> Self {
         Self { at_ms, sent_ns, parsed: None }
@@ -111,7 +111,7 @@ pub struct HeldCommand {
     header: Command<'static>,
     value: Arc<[u8]>,
     place: Place,
-    /// Its arrival.
+    /// The arrival times and the parsed resources.
     pub arrival: Arrival,
     /// Whether it has waited for an expensive instance. Later inputs then no longer wait for it.
     pub(crate) is_stalled: bool,

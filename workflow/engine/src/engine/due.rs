@@ -48,7 +48,7 @@ pub(super) struct SweptTimer {
     held_for: Option<TimerOwner>,
 }
 
-/// What a leader remembers between sweeps. None of it is stored.
+/// The leader's in-memory state between sweeps.
 #[derive(Debug)]
 pub(super) struct Sweeps {
     pub unprocessed: UnprocessedDue,

@@ -6,7 +6,7 @@ use tidemill_record::{Intent, ProcessMessageSubscriptionIntent, ValueType};
 /// The time of the entries that precede all events.
 pub const BEFORE_EVENTS: i64 = 0;
 
-/// The ranks that order such entries. That of a message or a signal is its key.
+/// The ranks that order such entries. The rank of a message or a signal is its key.
 const REST_OF_SIGNAL: i64 = -3;
 const CLOSED: i64 = -2;
 const UNANSWERED: i64 = -1;
@@ -14,7 +14,7 @@ const UNANSWERED: i64 = -1;
 /// Something that a process instance has yet to do.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
-    /// That of its job, timer or subscription, or else one of its own.
+    /// The key of its job, timer or subscription. Other entries get a new key.
     pub key: i64,
     /// The process instance.
     pub instance: i64,
@@ -24,7 +24,7 @@ pub struct Entry<'a> {
     pub root: Option<i64>,
     /// Whether the process instance was suspended at that time.
     pub was_suspended: bool,
-    /// What it is.
+    /// The deferred work.
     pub item: Item<'a>,
 }
 

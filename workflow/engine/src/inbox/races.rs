@@ -1,6 +1,6 @@
 //! Lets the earlier event win when a token arrives at several events that have already occurred.
 //!
-//! Buffered messages come from different partitions, in any order. If a message or a timer may have an earlier rival, its
+//! Buffered messages come from different partitions, in any order. If an event may have an earlier rival, its
 //! instance catches up like a resumed one ([`super::release`]). Rivals are the events of the same element instance, of the
 //! scopes around it, and of the elements inside it, across call activities.
 //!
@@ -29,7 +29,7 @@ pub struct Event {
     pub key: i64,
     /// When it occurred, epoch ms.
     pub occurred_at: i64,
-    /// The partition of a message. That one sends the first message of each subscription in order.
+    /// The partition of a message. It sends the first message of each subscription in order.
     pub source: Option<i32>,
     /// Its kind.
     pub kind: Kind,

@@ -148,7 +148,7 @@ queries! {
     "digest": GetDigest {} -> Digest;
     /// The numbers of running instances and buffered messages, which deleting the partition would destroy.
     "contents": CountContents {} -> Contents;
-    /// The same, after the leader has stopped writing records for [`CloseForDeletion::SECONDS`].
+    /// Stops the leader from writing records for [`CloseForDeletion::SECONDS`], and then counts the contents.
     "close": CloseForDeletion {} -> Contents;
     /// How the engine's clock differs from the machine's.
     "clock": GetClock {} -> Clock;

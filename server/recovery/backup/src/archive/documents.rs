@@ -125,7 +125,7 @@ pub(crate) fn find_missing(
 pub(super) struct DocumentStream {
     /// The archived changes that the source may report again; `None` before the first round.
     archived: Option<HashSet<DocumentChange>>,
-    /// That of the last round with changes.
+    /// The tally of the last round that archived changes.
     pub(super) tally: Tally,
 }
 

@@ -10,13 +10,13 @@ use tidemill_record::{
 
 use crate::common::harness::Harness;
 
-/// What the instances have done since the last comparison.
+/// A summary of the records since the last comparison.
 #[derive(Default)]
 pub struct Events {
     parents: BTreeMap<i64, i64>,
     /// The names of the open subscriptions.
     open: BTreeMap<i64, String>,
-    /// Those that the current input has opened, and whether a token has moved since.
+    /// The subscriptions that the current input has opened, and whether a token has moved since.
     new: BTreeMap<i64, bool>,
     /// The element instances that have taken an event.
     owners: BTreeSet<i64>,
